@@ -49,6 +49,13 @@ const CLIENTS: &[Client] = &[
                   javac -cp 'libs/*' -d classes \"$DRIVERS\"/tools/*.java",
     },
     Client {
+        names: &["connect"],
+        programs: &[("java", "default-jre-headless"), ("mvn", "maven")],
+        pins: &["connect/pom.xml"],
+        install: "cp \"$DRIVERS/connect/pom.xml\" . && \
+                  mvn -q -B dependency:copy-dependencies -DoutputDirectory=libs",
+    },
+    Client {
         names: &["sarama", "franz"],
         programs: &[("go", "golang-go")],
         pins: &[
@@ -154,7 +161,16 @@ pub fn driver(client: &str) -> Command {
 
 /// The command that runs one of Apache Kafka's own programs by its main class.
 pub fn tool(class: &str) -> Command {
-    let home = home("tools");
+    program("tools", class)
+}
+
+/// The command that runs Kafka Connect in one process.
+pub fn connect() -> Command {
+    program("connect", "org.apache.kafka.connect.cli.ConnectStandalone")
+}
+
+fn program(client: &str, class: &str) -> Command {
+    let home = home(client);
     let mut command = Command::new("java");
     command
         .args(["-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-Xmx256m"])

@@ -287,7 +287,7 @@ fn connect_carries_a_file_through_a_topic_into_another() {
     let lines: String = (0..50).map(|n| format!("line {n}\n")).collect();
     fs::write(&from, &lines).unwrap();
     let _connect = Running(
-        install::tool("org.apache.kafka.connect.cli.ConnectStandalone")
+        install::connect()
             .args([worker, source, sink])
             .stdout(Stdio::null())
             .spawn()
