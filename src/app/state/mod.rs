@@ -2,6 +2,7 @@
 //!
 //! Views change it through the scene.
 
+mod clusters;
 mod fault_cards;
 pub mod lessons;
 mod looking;
@@ -14,6 +15,7 @@ mod traces;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+pub use self::clusters::{ClusterWish, OpenCluster};
 pub use self::fault_cards::FaultCards;
 use self::lessons::Lessons;
 pub use self::looking::{Looking, SLOWDOWNS};
@@ -197,6 +199,9 @@ pub struct UiState {
     pub presenting: Presenting,
     /// The newest change that was asked for: a double click asks for it once.
     pub doubles: Doubles,
+    /// The clusters that are open in this window, this one included.
+    pub clusters: Vec<OpenCluster>,
+    pub cluster_wish: Option<ClusterWish>,
     pub remembered: Remembered,
 }
 
