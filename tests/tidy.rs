@@ -384,7 +384,9 @@ const CRATE_ONLY_IN: &[(&str, &[&str])] = &[
     ("memmap2", &["storage"]),
     (
         "tokio",
-        &["system", "runtime", "cluster", "source", "cli", "main"],
+        &[
+            "system", "runtime", "access", "cluster", "source", "cli", "main",
+        ],
     ),
     ("socket2", &["system", "runtime", "cluster"]),
     ("libc", &["system"]),

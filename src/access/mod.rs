@@ -3,6 +3,8 @@
 //! Everything comes from files and words that the user chose. Nothing in them starts a program, loads a class or fetches
 //! an address. Secrets are never written, logged or shown.
 
+mod trouble;
+
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -10,6 +12,7 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
+pub use self::trouble::{Trouble, failure};
 use crate::client::Address;
 
 /// How to reach a cluster, and who to be there.

@@ -1,10 +1,21 @@
 //! How a client reaches its cluster: addresses to begin with, and patience.
 
+use std::net::SocketAddr;
+
 /// Where a broker listens.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Address {
     pub host: String,
     pub port: u16,
+}
+
+impl From<SocketAddr> for Address {
+    fn from(address: SocketAddr) -> Address {
+        Address {
+            host: address.ip().to_string(),
+            port: address.port(),
+        }
+    }
 }
 
 /// How a client reaches its cluster.

@@ -16,7 +16,7 @@ use super::consuming::Consuming;
 use super::picture::fuse::Panels;
 use super::producing::Producing;
 use super::wires::{Client, Happened, WireEvent, Wires, links};
-use crate::client::{LinkId, Machine};
+use crate::client::{Address, LinkId, Machine};
 use crate::ids::Time;
 use crate::inspect::{BrowseQuery, Command, CommandId, Failure};
 
@@ -24,7 +24,7 @@ use crate::inspect::{BrowseQuery, Command, CommandId, Failure};
 pub struct Commands {
     wires: Wires,
     /// Where the brokers listen.
-    bootstrap: Vec<SocketAddr>,
+    bootstrap: Vec<Address>,
     /// Made by the first topic command.
     topics: Option<Topics>,
     /// Made by the first command about groups.
@@ -40,9 +40,9 @@ pub struct Commands {
 }
 
 impl Commands {
-    pub fn new(bootstrap: Vec<SocketAddr>, events: mpsc::Sender<Happened>) -> Commands {
+    pub fn new(bootstrap: Vec<Address>, wires: Wires) -> Commands {
         Commands {
-            wires: Wires::new(events),
+            wires,
             topics: None,
             groups: None,
             transactions: None,
@@ -57,7 +57,7 @@ impl Commands {
     }
 
     /// Brokers that clients begin with from now on.
-    pub fn know_brokers(&mut self, bootstrap: Vec<SocketAddr>) {
+    pub fn know_brokers(&mut self, bootstrap: Vec<Address>) {
         self.producing.know_brokers(bootstrap.clone());
         self.consuming.know_brokers(bootstrap.clone());
         if let Some(groups) = &mut self.groups {

@@ -23,7 +23,7 @@ use super::picture::show::Show;
 use super::signals;
 use super::start_file::StartFiles;
 use super::transfers::Transfers;
-use super::wires::Happened;
+use super::wires::{Happened, Wires};
 use super::{ClusterEnd, ClusterFacts};
 use crate::ids::{BrokerId, Time};
 use crate::inspect::{
@@ -110,7 +110,7 @@ impl Core {
             facts,
             turn: clock.now(),
             clock,
-            commands: Commands::new(brokers.addresses(), events),
+            commands: Commands::new(brokers.addresses(), Wires::new(events, None)),
             brokers,
             fused: FusedTopics::default(),
             focus: Focus::default(),
@@ -278,6 +278,7 @@ impl Core {
                     addresses: self.brokers.addresses(),
                     own: running.filter_map(|id| self.brokers.own(id)).collect(),
                     courses: self.brokers.courses(),
+                    access: None,
                 });
             }
             Request::ErrandEnded(id, mut ended) => {

@@ -9,12 +9,14 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::blocking;
+use crate::access::Access;
+use crate::client::Address;
 use crate::ids::BrokerId;
 use crate::inspect::{
     BrokerFiles, ClusterSnapshot, Command, CommandId, Done, ExportPlan, Failure, Focus, Isolation,
     Made, StartFrom,
 };
-use crate::runtime::Course;
+use crate::runtime::{Clock, Course};
 
 /// Requests not yet taken by the cluster's thread.
 pub const REQUESTS_QUEUED: usize = 1_024;
@@ -28,9 +30,23 @@ pub type FilesReply = oneshot::Sender<Result<oneshot::Receiver<BrokerFiles>, Fai
 /// Where the brokers listen, where each takes in which connections are klar's own, and how their time passes.
 #[derive(Debug)]
 pub struct Reach {
-    pub addresses: Vec<SocketAddr>,
+    pub addresses: Vec<Address>,
     pub own: Vec<(u16, mpsc::Sender<SocketAddr>)>,
     pub courses: watch::Receiver<Course>,
+    /// How to get into a remote cluster; `None` for klar's own.
+    pub access: Option<Access>,
+}
+
+impl Reach {
+    /// Any cluster, as a foreign client reaches it.
+    pub fn of(access: Access) -> Reach {
+        Reach {
+            addresses: access.servers.clone(),
+            own: Vec::new(),
+            courses: Clock::new().courses(),
+            access: Some(access),
+        }
+    }
 }
 
 /// What an errand about a start file came to.

@@ -2,7 +2,6 @@
 //! cluster by commands, pictures, and clients that it drives itself.
 
 use std::io;
-use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -13,9 +12,10 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
 use super::commands::tell;
-use super::link::{Request, going_down};
+use super::link::{Reach, Request, going_down};
 use super::wires::{Client, EVENTS_QUEUED, Happened, Wires, links};
-use crate::client::{LinksConfig, Machine};
+use crate::access::Access;
+use crate::client::{Address, LinksConfig, Machine};
 use crate::ids::Time;
 use crate::inspect::{ClusterSnapshot, Command, Done, Failure};
 use crate::runtime::{Clock, Course};
@@ -141,24 +141,13 @@ impl Way {
         let (reply, reach) = oneshot::channel();
         let _ = self.requests.send(Request::Reach(reply)).await;
         let reach = reach.await.map_err(|_| going_down())?;
-        let (events, happened) = mpsc::channel(EVENTS_QUEUED);
-        let mut wires = Wires::new(events);
-        for (port, own) in reach.own {
-            wires.know_own(port, own);
-        }
-        Ok(Driver {
-            addresses: reach.addresses,
-            wires,
-            happened,
-            clock: Clock::new(),
-            courses: reach.courses,
-        })
+        Ok(Driver::of(reach))
     }
 }
 
 /// Drives one client on the errand's thread, in real time unless told otherwise. Its connections close with it.
 pub struct Driver {
-    addresses: Vec<SocketAddr>,
+    addresses: Vec<Address>,
     wires: Wires,
     happened: mpsc::Receiver<Happened>,
     clock: Clock,
@@ -170,6 +159,26 @@ pub struct Driver {
 const DRIVEN: Client = Client::Single(0);
 
 impl Driver {
+    /// Connections to any cluster. Use it inside a local runtime.
+    pub fn to(access: Access) -> Driver {
+        Driver::of(Reach::of(access))
+    }
+
+    fn of(reach: Reach) -> Driver {
+        let (events, happened) = mpsc::channel(EVENTS_QUEUED);
+        let mut wires = Wires::new(events, reach.access);
+        for (port, own) in reach.own {
+            wires.know_own(port, own);
+        }
+        Driver {
+            addresses: reach.addresses,
+            wires,
+            happened,
+            clock: Clock::new(),
+            courses: reach.courses,
+        }
+    }
+
     /// How a client reaches the brokers.
     pub fn links(&self, client_id: &str) -> LinksConfig {
         links(&self.addresses, client_id)

@@ -7,13 +7,14 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
-use bytes::{BufMut as _, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufWriter};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, spawn_local};
 
+use crate::access::Access;
 use crate::client::{Action, Address, LinkId, LinksConfig};
-use crate::runtime::Response;
 
 /// One of klar's own clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,6 +59,8 @@ pub struct Wires {
     events: mpsc::Sender<Happened>,
     /// Tells each broker, by its port, which connections are klar's own before they knock.
     own: BTreeMap<u16, mpsc::Sender<SocketAddr>>,
+    /// How to get into a remote cluster; `None` for klar's own.
+    access: Option<Access>,
 }
 
 /// One connection's task; dropping it closes the connection.
@@ -73,11 +76,12 @@ impl Drop for Wire {
 }
 
 impl Wires {
-    pub fn new(events: mpsc::Sender<Happened>) -> Wires {
+    pub fn new(events: mpsc::Sender<Happened>, access: Option<Access>) -> Wires {
         Wires {
             open: BTreeMap::new(),
             events,
             own: BTreeMap::new(),
+            access,
         }
     }
 
@@ -121,38 +125,47 @@ impl Wires {
         let (outgoing, queue) = mpsc::unbounded_channel();
         let events = self.events.clone();
         let own = self.own.get(&to.port).cloned();
+        let access = self.access.clone();
         let task = spawn_local(async move {
-            let ended = converse(client, link, &to, queue, &events, own).await;
-            let why = match ended {
+            let report = async |event| {
+                // Nobody listens when the program ends.
+                let _ = events.send((client, link, event)).await;
+            };
+            let conversation = async {
+                match access {
+                    Some(access) => converse(access.dial(&to).await?, queue, &report).await,
+                    None => converse(dial(&to, own).await?, queue, &report).await,
+                }
+            };
+            let why = match conversation.await {
                 Ok(()) => "the broker closed the connection".to_owned(),
                 Err(error) => error.to_string(),
             };
-            // Nobody listens when the program ends.
-            let _ = events
-                .send((client, link, WireEvent::Disconnected { why }))
-                .await;
+            report(WireEvent::Disconnected { why }).await;
         });
         let task = task.abort_handle();
         self.open.insert((client, link), Wire { outgoing, task });
     }
 }
 
+/// Writes requests and reports answers until the connection ends.
 async fn converse(
-    client: Client,
-    link: LinkId,
-    to: &Address,
+    stream: impl AsyncRead + AsyncWrite,
     queue: mpsc::UnboundedReceiver<Vec<Bytes>>,
-    events: &mpsc::Sender<Happened>,
-    own: Option<mpsc::Sender<SocketAddr>>,
+    report: &impl AsyncFn(WireEvent),
 ) -> io::Result<()> {
-    let stream = dial(to, own).await?;
-    let connected = events.send((client, link, WireEvent::Connected)).await;
-    if connected.is_err() {
-        return Ok(());
-    }
+    report(WireEvent::Connected).await;
+    let (mut reading, writing) = tokio::io::split(stream);
+    let read = async {
+        let mut buffer = BytesMut::new();
+        while let Some(frame) = read_frame(&mut reading, &mut buffer).await? {
+            report(WireEvent::Frame(frame)).await;
+        }
+        Ok(())
+    };
     tokio::select! {
-        ended = read(&stream, client, link, events) => ended,
-        ended = write(&stream, queue) => ended,
+        ended = read => ended,
+        ended = write(writing, queue) => ended,
     }
 }
 
@@ -180,39 +193,37 @@ async fn dial(to: &Address, own: Option<mpsc::Sender<SocketAddr>>) -> io::Result
 }
 
 async fn write(
-    stream: &TcpStream,
+    stream: impl AsyncWrite + Unpin,
     mut queue: mpsc::UnboundedReceiver<Vec<Bytes>>,
 ) -> io::Result<()> {
+    // Small parts leave together; large ones bypass the buffer.
+    let mut stream = BufWriter::new(stream);
     while let Some(parts) = queue.recv().await {
-        Response::new(parts).write_to(stream).await?;
+        for part in parts {
+            stream.write_all(&part).await?;
+        }
+        stream.flush().await?;
     }
     Ok(())
 }
 
-async fn read(
-    stream: &TcpStream,
-    client: Client,
-    link: LinkId,
-    events: &mpsc::Sender<Happened>,
-) -> io::Result<()> {
-    let mut buffer = BytesMut::new();
+/// The next frame without its length, or `None` at the stream's end. `buffer` grows only with the bytes that arrive.
+///
+/// # Errors
+/// The stream's, and `InvalidData` for a length that no answer has.
+pub async fn read_frame(
+    stream: &mut (impl AsyncRead + Unpin),
+    buffer: &mut BytesMut,
+) -> io::Result<Option<Bytes>> {
     loop {
-        while let Some(frame) = take_frame(&mut buffer)? {
-            let sent = events.send((client, link, WireEvent::Frame(frame))).await;
-            if sent.is_err() {
-                return Ok(());
-            }
+        if let Some(frame) = take_frame(buffer)? {
+            return Ok(Some(frame));
         }
-        stream.readable().await?;
         if buffer.capacity() == buffer.len() {
             buffer.reserve(FIRST_BYTES.max(buffer.len()));
         }
-        let room = buffer.capacity() - buffer.len();
-        match stream.try_read_buf(&mut (&mut buffer).limit(room)) {
-            Ok(0) => return Ok(()),
-            Ok(_) => {}
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-            Err(error) => return Err(error),
+        if stream.read_buf(buffer).await? == 0 {
+            return Ok(None);
         }
     }
 }
@@ -226,7 +237,12 @@ fn take_frame(buffer: &mut BytesMut) -> io::Result<Option<Bytes>> {
     let length = usize::try_from(declared)
         .ok()
         .filter(|length| *length <= ANSWER_MAX_BYTES)
-        .ok_or_else(|| io::Error::other(format!("an answer of {declared} bytes")))?;
+        .ok_or_else(|| {
+            io::Error::new(
+                io::ErrorKind::InvalidData,
+                format!("an answer of {declared} bytes"),
+            )
+        })?;
     if buffer.len() < 4 + length {
         return Ok(None);
     }
@@ -235,13 +251,9 @@ fn take_frame(buffer: &mut BytesMut) -> io::Result<Option<Bytes>> {
 }
 
 /// A client of the brokers listening there.
-pub fn links(bootstrap: &[SocketAddr], client_id: &str) -> LinksConfig {
-    let bootstrap = bootstrap.iter().map(|address| Address {
-        host: address.ip().to_string(),
-        port: address.port(),
-    });
+pub fn links(bootstrap: &[Address], client_id: &str) -> LinksConfig {
     LinksConfig {
-        bootstrap: bootstrap.collect(),
+        bootstrap: bootstrap.to_vec(),
         ..LinksConfig::new("", 0, client_id)
     }
 }
@@ -255,7 +267,7 @@ mod tests {
         let mut buffer = BytesMut::from(&[0, 0, 0, 2, 7, 8, 0, 0, 0][..]);
         assert_eq!(take_frame(&mut buffer).unwrap().unwrap(), [7, 8][..]);
         assert!(take_frame(&mut buffer).unwrap().is_none());
-        buffer.put_slice(&[0]);
+        buffer.extend_from_slice(&[0]);
         assert!(take_frame(&mut buffer).unwrap().unwrap().is_empty());
         assert!(take_frame(&mut BytesMut::from(&[255, 0, 0, 0][..])).is_err());
     }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Failure;
-use crate::ids::Time;
+use crate::ids::{BrokerId, Time};
 
 /// A cluster of other brokers, reached over Kafka's protocol.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -20,6 +20,37 @@ pub struct RemoteSnapshot {
     pub spent: Spent,
     /// What the cluster refuses to say, or has no way to say.
     pub absent: Vec<Absent>,
+    /// What only remote brokers have, by number.
+    pub brokers: Vec<RemoteBroker>,
+    /// Groups whose members and offsets the picture has, sorted. Of the others it has name, type, state and coordinator.
+    pub described: Vec<String>,
+    /// When the list of all topics was last read. Topics that are out of view are as they were then.
+    pub listed: Option<Time>,
+}
+
+/// One broker of a remote cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RemoteBroker {
+    pub id: BrokerId,
+    pub rack: Option<String>,
+    /// Empty until they were in view.
+    pub log_dirs: Vec<LogDir>,
+    /// Why klar cannot talk to it, although the cluster lists it.
+    pub trouble: Option<Failure>,
+}
+
+/// One log directory of a remote broker.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogDir {
+    pub path: String,
+    /// Kafka's name of the error, if the directory is offline.
+    pub error: Option<String>,
+    pub replicas: u64,
+    /// Of those replicas together.
+    pub bytes: u64,
+    /// Of its volume; `None` before Kafka 3.3.
+    pub total_bytes: Option<u64>,
+    pub usable_bytes: Option<u64>,
 }
 
 /// Whether a remote cluster answers.
@@ -74,6 +105,7 @@ pub enum Fact {
     TopicSettings,
     BrokerSettings,
     Offsets,
+    Records,
     LogSizes,
     Groups,
     Quorum,
@@ -111,7 +143,7 @@ pub struct Sight {
     /// At most [`SIGHT_ROWS`] of each.
     pub topics: Vec<String>,
     pub groups: Vec<String>,
-    /// A view that shows these is open.
+    /// A view that shows these is open: brokers' settings, log directories with the sizes of all replicas, and so on.
     pub settings: bool,
     pub sizes: bool,
     pub quorum: bool,

@@ -26,6 +26,7 @@ use super::chance;
 use super::concluded::Concluded;
 use super::listeners::Plan;
 use crate::broker::BrokerConfig;
+use crate::client::Address;
 use crate::ids::{BrokerId, Time};
 use crate::inspect::{
     BrokerFiles, BrokerState, CommandId, Durability, EventKind, Failure, Focus, LinkSnapshot,
@@ -418,9 +419,9 @@ impl Brokers {
     }
 
     /// Where clients on this machine reach each broker.
-    pub fn addresses(&self) -> Vec<SocketAddr> {
+    pub fn addresses(&self) -> Vec<Address> {
         let members = self.members.values();
-        members.map(|m| reachable(m.listen())).collect()
+        members.map(|m| reachable(m.listen()).into()).collect()
     }
 
     /// Where a broker is told which connections are klar's own, by its port.

@@ -7,12 +7,11 @@ mod intake;
 mod worker;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::net::SocketAddr;
 
 use super::concluded::Concluded;
 use super::wires::Client;
 use super::wires::links;
-use crate::client::Machine;
+use crate::client::{Address, Machine};
 use crate::ids::Time;
 use crate::inspect::{
     CONSUMERS_ENDED, CONSUMERS_RUNNING, CommandId, ConsumerPlan, ConsumerReads, ConsumerSnapshot,
@@ -22,7 +21,7 @@ use worker::Worker;
 
 /// All of klar's own consumers.
 pub struct Consuming {
-    bootstrap: Vec<SocketAddr>,
+    bootstrap: Vec<Address>,
     running: BTreeMap<u64, Worker>,
     ended: VecDeque<ConsumerSnapshot>,
     next: u64,
@@ -31,7 +30,7 @@ pub struct Consuming {
 }
 
 impl Consuming {
-    pub fn new(bootstrap: Vec<SocketAddr>) -> Consuming {
+    pub fn new(bootstrap: Vec<Address>) -> Consuming {
         Consuming {
             bootstrap,
             running: BTreeMap::new(),
@@ -43,7 +42,7 @@ impl Consuming {
     }
 
     /// Brokers that consumers begin with from now on.
-    pub fn know_brokers(&mut self, bootstrap: Vec<SocketAddr>) {
+    pub fn know_brokers(&mut self, bootstrap: Vec<Address>) {
         self.bootstrap = bootstrap;
     }
 

@@ -7,13 +7,12 @@ mod plan;
 mod transacting;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::net::SocketAddr;
 
 use super::concluded::Concluded;
 use super::wires::Client;
 use super::wires::links;
 use crate::client::{
-    Delivery, LinksConfig, Machine, Producer, ProducerConfig, ProducerRecord, SendId,
+    Address, Delivery, LinksConfig, Machine, Producer, ProducerConfig, ProducerRecord, SendId,
 };
 use crate::ids::{Offset, PartitionIndex, Time};
 use crate::inspect::{
@@ -34,7 +33,7 @@ const ENDED_SHOWN: usize = 16;
 
 /// All of klar's own producers.
 pub struct Producing {
-    bootstrap: Vec<SocketAddr>,
+    bootstrap: Vec<Address>,
     singles: VecDeque<Single>,
     plans: BTreeMap<u64, Plan>,
     ended: VecDeque<ProducerSnapshot>,
@@ -52,7 +51,7 @@ struct Single {
 }
 
 impl Producing {
-    pub fn new(bootstrap: Vec<SocketAddr>) -> Producing {
+    pub fn new(bootstrap: Vec<Address>) -> Producing {
         Producing {
             bootstrap,
             singles: VecDeque::new(),
@@ -65,7 +64,7 @@ impl Producing {
     }
 
     /// Brokers that producers begin with from now on.
-    pub fn know_brokers(&mut self, bootstrap: Vec<SocketAddr>) {
+    pub fn know_brokers(&mut self, bootstrap: Vec<Address>) {
         self.bootstrap = bootstrap;
     }
 
