@@ -1,6 +1,9 @@
 //! Apache Kafka's own brokers as processes, for what is worth comparing with them: `make bench` and `make compare`
 //! share this file. They are installed from Maven Central when first wanted; that takes `mvn`, running them `java`.
 
+#[allow(dead_code, reason = "not every program that shares this file logs in")]
+mod secure;
+
 use std::fs;
 use std::io::{self, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
@@ -24,6 +27,16 @@ pub struct Apache {
     pub bootstrap: String,
     dir: PathBuf,
     children: Vec<Child>,
+    /// Each listener's name and port, broker by broker.
+    listeners: Vec<(&'static str, u16)>,
+}
+
+/// What brokers have beyond a PLAINTEXT listener.
+#[derive(Default)]
+struct Extras {
+    listeners: &'static [&'static str],
+    /// Arguments of `kafka-storage format`.
+    format: &'static [&'static str],
 }
 
 impl Apache {
@@ -34,22 +47,35 @@ impl Apache {
         options: &[&str],
         settings: &[&str],
     ) -> io::Result<Apache> {
+        Apache::start_with(dir, brokers, options, settings, &Extras::default())
+    }
+
+    fn start_with(
+        dir: &Path,
+        brokers: usize,
+        options: &[&str],
+        settings: &[&str],
+        extras: &Extras,
+    ) -> io::Result<Apache> {
         let libs = installed()?;
         let _ = fs::remove_dir_all(dir);
         fs::create_dir_all(dir)?;
-        let controller = free_port()?;
+        let names = [&["PLAINTEXT"], extras.listeners].concat();
+        let mut free = free_ports(1 + brokers * names.len())?;
+        let controller = free.remove(0);
         let mut apache = Apache {
             bootstrap: String::new(),
             dir: dir.to_path_buf(),
             children: Vec::new(),
+            listeners: names.iter().copied().cycle().zip(free).collect(),
         };
         let mut ports = Vec::new();
-        for node in 1..=brokers {
-            let port = free_port()?;
-            let file = write_settings(dir, node, port, controller, settings)?;
+        for (node, listeners) in (1..).zip(apache.listeners.chunks(names.len())) {
+            let file = write_settings(dir, node, listeners, controller, settings)?;
             if node == 1 {
                 let mut format = java(&libs, options, "kafka.tools.StorageTool");
                 format.args(["format", "-t", CLUSTER_ID, "-c"]).arg(&file);
+                format.args(extras.format);
                 if !format.stderr(log(dir, "format")?).status()?.success() {
                     return Err(io::Error::other("its directory cannot be formatted"));
                 }
@@ -65,7 +91,7 @@ impl Apache {
                 .stderr(log(dir, &format!("broker-{node}"))?)
                 .spawn()?;
             apache.children.push(child);
-            ports.push(port);
+            ports.push(listeners[0].1);
         }
         apache.bootstrap = format!("127.0.0.1:{}", ports[0]);
         let begun = Instant::now();
@@ -118,17 +144,19 @@ impl Drop for Apache {
 fn write_settings(
     dir: &Path,
     node: usize,
-    port: u16,
+    listeners: &[(&str, u16)],
     controller: u16,
     settings: &[&str],
 ) -> io::Result<PathBuf> {
     let logs = dir.join(format!("logs-{node}"));
+    let url = |(name, port): &(&str, u16)| format!("{name}://127.0.0.1:{port}");
+    let listeners = listeners.iter().map(url).collect::<Vec<_>>().join(",");
     let (roles, listeners) = match node {
         1 => (
             "broker,controller",
-            format!("PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}"),
+            format!("{listeners},CONTROLLER://127.0.0.1:{controller}"),
         ),
-        _ => ("broker", format!("PLAINTEXT://127.0.0.1:{port}")),
+        _ => ("broker", listeners),
     };
     if node > 1 {
         // All that formatting a mere broker's directory would do, without a Java process for it.
@@ -219,6 +247,11 @@ pub fn installed() -> io::Result<PathBuf> {
     Ok(libs)
 }
 
-fn free_port() -> io::Result<u16> {
-    Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?.port())
+/// All are held until the last is found, so that none comes twice.
+fn free_ports(count: usize) -> io::Result<Vec<u16>> {
+    let held = (0..count).map(|_| TcpListener::bind("127.0.0.1:0"));
+    let held = held.collect::<io::Result<Vec<_>>>()?;
+    held.iter()
+        .map(|one| Ok(one.local_addr()?.port()))
+        .collect()
 }

@@ -23,6 +23,7 @@ mod failover;
 mod first_record;
 mod groups;
 mod install;
+mod logins;
 mod records;
 mod segments;
 mod snippets;

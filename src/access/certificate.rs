@@ -1,0 +1,128 @@
+//! The fields of an X.509 certificate (RFC 5280) that rustls does not hand out.
+
+use std::net::IpAddr;
+
+use jiff::Timestamp;
+
+use super::der::{Der, EXPLICIT, IMPLICIT, INTEGER, Malformed, OCTETS, SEQUENCE, SET};
+
+const COMMON_NAME: &[u8] = b"\x55\x04\x03";
+const ALTERNATIVE_NAMES: &[u8] = b"\x55\x1d\x11";
+const NAME_CONSTRAINTS: &[u8] = b"\x55\x1d\x1e";
+const BOOLEAN: u8 = 0x01;
+const UTC_TIME: u8 = 0x17;
+const DNS_NAME: u8 = IMPLICIT + 2;
+const IP_ADDRESS: u8 = IMPLICIT + 7;
+
+#[derive(Default)]
+pub struct Certificate<'a> {
+    /// Version 1 has no extensions.
+    pub is_version_1: bool,
+    /// The bytes that the signature covers.
+    pub signed: &'a [u8],
+    pub signature_algorithm: &'a [u8],
+    pub signature: &'a [u8],
+    pub issuer: &'a [u8],
+    pub subject: &'a [u8],
+    pub not_before: Timestamp,
+    pub not_after: Timestamp,
+    /// The whole SubjectPublicKeyInfo, and its two parts.
+    pub spki: &'a [u8],
+    pub key_algorithm: &'a [u8],
+    pub key: &'a [u8],
+    pub dns_names: Vec<String>,
+    pub addresses: Vec<IpAddr>,
+    pub constrains_names: bool,
+}
+
+impl<'a> Certificate<'a> {
+    pub fn parse(bytes: &'a [u8]) -> Result<Certificate<'a>, Malformed> {
+        let mut outer = Der(bytes).sequence()?;
+        let signed = outer.whole(SEQUENCE)?;
+        let mut fields = Der(signed).sequence()?;
+        let has_version = fields.take(EXPLICIT).is_ok();
+        fields.take(INTEGER)?;
+        let signature_algorithm = fields.take(SEQUENCE)?;
+        outer.take(SEQUENCE)?;
+        let issuer = fields.take(SEQUENCE)?;
+        let mut validity = fields.sequence()?;
+        let subject = fields.take(SEQUENCE)?;
+        let spki = fields.whole(SEQUENCE)?;
+        let mut key = Der(spki).sequence()?;
+        let mut certificate = Certificate {
+            is_version_1: !has_version && fields.is_empty(),
+            signed,
+            signature_algorithm,
+            signature: outer.bits()?,
+            issuer,
+            subject,
+            not_before: time(&mut validity)?,
+            not_after: time(&mut validity)?,
+            spki,
+            key_algorithm: key.take(SEQUENCE)?,
+            key: key.bits()?,
+            ..Certificate::default()
+        };
+        while !fields.is_empty() {
+            let (tag, content) = fields.any()?;
+            if tag == EXPLICIT + 3 {
+                certificate.read_extensions(Der(content).sequence()?)?;
+            }
+        }
+        Ok(certificate)
+    }
+
+    fn read_extensions(&mut self, mut extensions: Der) -> Result<(), Malformed> {
+        while !extensions.is_empty() {
+            let (id, mut extension) = extensions.identified()?;
+            self.constrains_names |= id == NAME_CONSTRAINTS;
+            if id == ALTERNATIVE_NAMES {
+                let _is_critical = extension.take(BOOLEAN);
+                self.read_names(extension.enter(OCTETS)?.sequence()?)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn read_names(&mut self, mut names: Der) -> Result<(), Malformed> {
+        while !names.is_empty() {
+            match names.any()? {
+                (DNS_NAME, name) => self.dns_names.push(String::from_utf8_lossy(name).into()),
+                (IP_ADDRESS, bytes) => {
+                    let v4 = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
+                    let v6 = <[u8; 16]>::try_from(bytes).map(IpAddr::from);
+                    self.addresses.extend(v4.or(v6));
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The most specific common name (CN) of a subject or an issuer.
+pub fn common_name(name: &[u8]) -> Option<String> {
+    let mut parts = Der(name);
+    let mut found = None;
+    while !parts.is_empty() {
+        let (id, mut value) = parts.enter(SET).ok()?.identified().ok()?;
+        if id == COMMON_NAME {
+            found = Some(String::from_utf8_lossy(value.any().ok()?.1).into_owned());
+        }
+    }
+    found
+}
+
+fn time(validity: &mut Der) -> Result<Timestamp, Malformed> {
+    let (tag, digits) = validity.any()?;
+    let century = match (tag, digits.first()) {
+        (UTC_TIME, Some(b'5'..)) => "19",
+        (UTC_TIME, _) => "20",
+        _ => "",
+    };
+    let text = [century.as_bytes(), digits].concat();
+    let time = jiff::civil::DateTime::strptime("%Y%m%d%H%M%SZ", text).map_err(|_| Malformed)?;
+    // The end of 9999 means "never", and is beyond the last timestamp.
+    let time = jiff::tz::Offset::UTC.to_timestamp(time);
+    Ok(time.unwrap_or(Timestamp::MAX))
+}

@@ -1,0 +1,117 @@
+//! The value of `sasl.jaas.config`: `module flag option=value …;`. The module is only a name here; it is never loaded.
+
+use std::collections::BTreeMap;
+
+use super::Secret;
+
+/// One login module with its options.
+#[derive(Debug, Default)]
+pub struct Jaas {
+    pub module: String,
+    pub options: BTreeMap<String, Secret>,
+}
+
+const FLAGS: [&str; 4] = ["required", "requisite", "sufficient", "optional"];
+
+impl Jaas {
+    /// Errors never quote the text, which holds a password.
+    pub fn parse(text: &str) -> Result<Jaas, &'static str> {
+        let mut rest = text;
+        let module = word(&mut rest)?;
+        if !FLAGS.contains(&word(&mut rest)?.to_lowercase().as_str()) {
+            return Err("the login module must be followed by `required`");
+        }
+        let mut options = BTreeMap::new();
+        while !take(&mut rest, ';') {
+            if rest.is_empty() {
+                return Err(
+                    "it must end with a semicolon. To continue on the next line, end the line with a backslash",
+                );
+            }
+            let name = word(&mut rest)?;
+            if !take(&mut rest, '=') {
+                return Err(
+                    "options are written name=\"value\". A backslash continues a line only as its last character",
+                );
+            }
+            options.insert(name, Secret::new(word(&mut rest)?));
+        }
+        skip_blanks(&mut rest);
+        match rest.is_empty() {
+            true => Ok(Jaas { module, options }),
+            false => Err("a client has one login module, so nothing may follow the semicolon"),
+        }
+    }
+
+    /// An option that is set and not empty.
+    pub fn option(&self, name: &str) -> Option<&str> {
+        let value = self.options.get(name)?.expose();
+        (!value.is_empty()).then_some(value)
+    }
+}
+
+/// Skips spaces and comments.
+fn skip_blanks(rest: &mut &str) {
+    loop {
+        *rest = rest.trim_start();
+        let end = match rest.get(..2) {
+            Some("//") => "\n",
+            Some("/*") => "*/",
+            _ => return,
+        };
+        *rest = rest[2..].split_once(end).map_or("", |(_, after)| after);
+    }
+}
+
+fn take(rest: &mut &str, sign: char) -> bool {
+    skip_blanks(rest);
+    let after = rest.strip_prefix(sign);
+    *rest = after.unwrap_or(rest);
+    after.is_some()
+}
+
+/// A bare word or a quoted string.
+fn word(rest: &mut &str) -> Result<String, &'static str> {
+    if let Some(quote) = ['"', '\''].into_iter().find(|quote| take(rest, *quote)) {
+        return quoted(rest, quote).ok_or("a quotation mark is not closed");
+    }
+    if rest.starts_with(['“', '”', '„', '‘', '’']) {
+        return Err("it has typographic quotation marks. Replace them with straight ones");
+    }
+    let end = rest.find(|c: char| c.is_whitespace() || c == '=' || c == ';');
+    let (word, after) = rest.split_at(end.unwrap_or(rest.len()));
+    *rest = after;
+    Ok(word.to_owned())
+}
+
+/// The rest of a string, with the escapes of Java's `StreamTokenizer`.
+fn quoted(rest: &mut &str, quote: char) -> Option<String> {
+    let mut text = String::new();
+    let mut chars = rest.chars();
+    loop {
+        let c = match chars.next()? {
+            c if c == quote => break,
+            '\\' => escaped(&mut chars)?,
+            c => c,
+        };
+        text.push(c);
+    }
+    *rest = chars.as_str();
+    Some(text)
+}
+
+fn escaped(chars: &mut std::str::Chars) -> Option<char> {
+    let first = chars.next()?;
+    let Some(mut code) = first.to_digit(8) else {
+        // These letters stand for the control characters from 7 on, in this order.
+        let control = "abtnvfr".find(first);
+        return Some(control.map_or(first, |nth| char::from(7 + nth as u8)));
+    };
+    for _ in 0..if code < 4 { 2 } else { 1 } {
+        if let Some(digit) = chars.clone().next()?.to_digit(8) {
+            code = code * 8 + digit;
+            chars.next();
+        }
+    }
+    char::from_u32(code)
+}

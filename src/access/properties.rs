@@ -1,0 +1,124 @@
+//! The syntax of client configuration files: Java's `.properties`, and kcat's `key=value` lines.
+//!
+//! They differ in the backslash: Java reads it as an escape, kcat as itself. A key that only librdkafka has is always read
+//! as kcat reads it. So are all others in a file that has such a key and none that only Java has.
+
+use super::Secret;
+
+const LIBRDKAFKA_KEYS: &[&str] = &[
+    "metadata.broker.list",
+    "sasl.mechanisms",
+    "sasl.username",
+    "sasl.password",
+    "ssl.ca.",
+    "ssl.certificate.",
+    "ssl.key.location",
+    "ssl.key.pem",
+    "enable.ssl.certificate.verification",
+];
+const JAVA_KEYS: &[&str] = &[
+    "sasl.jaas.config",
+    "ssl.truststore.",
+    "ssl.keystore.type",
+    "ssl.keystore.key",
+    "ssl.keystore.certificate.chain",
+];
+
+/// One key with its value, which is trimmed as Kafka's clients trim it.
+#[derive(Debug)]
+pub struct Property {
+    pub key: String,
+    pub value: Secret,
+    /// Counted from 1.
+    pub line: usize,
+}
+
+/// Reads a file's properties in order. An error is a line and what is wrong in it.
+pub fn parse(bytes: &[u8]) -> Result<Vec<Property>, (usize, &'static str)> {
+    let text = decode(bytes).replace("\r\n", "\n").replace('\r', "\n");
+    let starts = |line: &str, keys: &[&str]| keys.iter().any(|key| line.starts_with(key));
+    let has = |keys| text.lines().any(|line| starts(line.trim_start(), keys));
+    let is_kcat = has(LIBRDKAFKA_KEYS) && !has(JAVA_KEYS);
+    let mut lines = text.lines().map(str::trim_start).zip(1..);
+    let mut properties = Vec::new();
+    while let Some((first, line)) = lines.next() {
+        if first.contains('\0') {
+            return Err((line, "this is not a text file"));
+        }
+        if first.is_empty() || first.starts_with(['#', '!']) {
+            continue;
+        }
+        let is_literal = is_kcat || starts(first, LIBRDKAFKA_KEYS);
+        let mut whole = first.to_owned();
+        let mut last = first;
+        while !is_literal && continues(last) {
+            whole.pop();
+            last = lines.next().map_or("", |(next, _)| next);
+            whole.push_str(last);
+        }
+        let read = |text: &str| match is_literal {
+            true => Ok(text.to_owned()),
+            false => unescape(text).ok_or((
+                line,
+                "\\u needs four hexadecimal digits. Write a backslash as \\\\",
+            )),
+        };
+        let (key, value) = split(&whole);
+        let (key, value) = (read(key)?, Secret::new(read(value)?.trim()));
+        properties.push(Property { key, value, line });
+    }
+    Ok(properties)
+}
+
+/// Follows a byte order mark. Without one, text that is not UTF-8 is ISO 8859-1, Java's encoding for properties.
+pub fn decode(bytes: &[u8]) -> String {
+    if let Some((encoding, _)) = encoding_rs::Encoding::for_bom(bytes) {
+        return encoding.decode(bytes).0.into_owned();
+    }
+    match std::str::from_utf8(bytes) {
+        Ok(text) => text.to_owned(),
+        Err(_) => bytes.iter().copied().map(char::from).collect(),
+    }
+}
+
+fn continues(line: &str) -> bool {
+    line.bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 1
+}
+
+/// The key ends at the first `=`, `:` or space that is not escaped.
+fn split(line: &str) -> (&str, &str) {
+    let mut is_escaped = false;
+    for (at, c) in line.char_indices() {
+        if !is_escaped && (c == '=' || c == ':' || c.is_whitespace()) {
+            let rest = line[at..].trim_start();
+            return (&line[..at], rest.strip_prefix(['=', ':']).unwrap_or(rest));
+        }
+        is_escaped = !is_escaped && c == '\\';
+    }
+    (line, "")
+}
+
+fn unescape(text: &str) -> Option<String> {
+    // Two \u escapes may make one character.
+    let mut units: Vec<u16> = Vec::new();
+    let mut chars = text.chars();
+    while let Some(mut c) = chars.next() {
+        if c == '\\' {
+            c = match chars.next() {
+                Some('u') => {
+                    let digit = |unit, _| Some(unit * 16 + chars.next()?.to_digit(16)? as u16);
+                    units.push((0..4).try_fold(0_u16, digit)?);
+                    continue;
+                }
+                Some('t') => '\t',
+                Some('n') => '\n',
+                Some('r') => '\r',
+                Some('f') => '\x0c',
+                Some(other) => other,
+                None => break,
+            };
+        }
+        units.extend_from_slice(c.encode_utf16(&mut [0; 2]));
+    }
+    Some(String::from_utf16_lossy(&units))
+}

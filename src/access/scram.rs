@@ -1,0 +1,116 @@
+//! The client's side of SCRAM (RFC 5802). Like Kafka, it uses no channel binding and does not normalize passwords.
+
+use std::num::NonZeroU32;
+use std::ops::RangeInclusive;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD as BASE64;
+use ring::{digest, hmac, pbkdf2};
+
+use super::Secret;
+
+/// Fewer make the password easy to guess from the proof; more let a server keep a core busy. Kafka allows up to 16,384.
+const ITERATIONS: RangeInclusive<u32> = 4_096..=100_000;
+
+/// An exchange before the server's challenge.
+pub struct Scram {
+    hash: (hmac::Algorithm, pbkdf2::Algorithm),
+    nonce: String,
+    first_bare: String,
+}
+
+/// The answer to a challenge.
+pub struct Proof {
+    pub message: String,
+    server_key: hmac::Key,
+    signed: String,
+}
+
+impl Scram {
+    pub fn new(mechanism: &str, user: &str, is_delegated: bool, nonce: String) -> Scram {
+        let user = user.replace('=', "=3D").replace(',', "=2C");
+        let extension = if is_delegated { ",tokenauth=true" } else { "" };
+        Scram {
+            hash: match mechanism {
+                "SCRAM-SHA-256" => (hmac::HMAC_SHA256, pbkdf2::PBKDF2_HMAC_SHA256),
+                _ => (hmac::HMAC_SHA512, pbkdf2::PBKDF2_HMAC_SHA512),
+            },
+            first_bare: format!("n={user},r={nonce}{extension}"),
+            nonce,
+        }
+    }
+
+    pub fn first_message(&self) -> String {
+        format!("n,,{}", self.first_bare)
+    }
+
+    /// Answers the server's first message. An error says what is wrong with that.
+    pub fn prove(&self, challenge: &[u8], password: &Secret) -> Result<Proof, String> {
+        let challenge = String::from_utf8_lossy(challenge);
+        let (nonce, salt, rounds) = parts(&challenge).ok_or("its challenge is malformed")?;
+        if !nonce.starts_with(&self.nonce) || nonce == self.nonce {
+            return Err("its challenge does not extend klar's nonce".into());
+        }
+        if !ITERATIONS.contains(&rounds.get()) {
+            let (least, most) = ITERATIONS.into_inner();
+            return Err(format!(
+                "it asks for {rounds} iterations, and klar accepts {least} to {most}"
+            ));
+        }
+        let (mac, stretch) = self.hash;
+        let sign = |key: &[u8], text: &str| hmac::sign(&hmac::Key::new(mac, key), text.as_bytes());
+        let mut salted = vec![0; mac.digest_algorithm().output_len()];
+        let password = password.expose().as_bytes();
+        pbkdf2::derive(stretch, rounds, &salt, password, &mut salted);
+        let client_key = sign(&salted, "Client Key");
+        let stored_key = digest::digest(mac.digest_algorithm(), client_key.as_ref());
+        let unproven = format!("c=biws,r={nonce}");
+        let signed = format!("{},{challenge},{unproven}", self.first_bare);
+        let signature = sign(stored_key.as_ref(), &signed);
+        let pairs = client_key.as_ref().iter().zip(signature.as_ref());
+        let proof: Vec<u8> = pairs.map(|(a, b)| a ^ b).collect();
+        Ok(Proof {
+            message: format!("{unproven},p={}", BASE64.encode(proof)),
+            server_key: hmac::Key::new(mac, sign(&salted, "Server Key").as_ref()),
+            signed,
+        })
+    }
+}
+
+impl Proof {
+    /// Whether the server's last message proves that it knows the password, too.
+    pub fn is_confirmed_by(&self, last: &[u8]) -> bool {
+        let first = last.split(|byte| *byte == b',').next();
+        let signature = first.and_then(|first| BASE64.decode(first.strip_prefix(b"v=")?).ok());
+        signature.is_some_and(|signature| {
+            hmac::verify(&self.server_key, self.signed.as_bytes(), &signature).is_ok()
+        })
+    }
+}
+
+fn parts(challenge: &str) -> Option<(&str, Vec<u8>, NonZeroU32)> {
+    let mut parts = challenge.split(',');
+    let mut next = |name: &str| parts.next()?.strip_prefix(name);
+    let nonce = next("r=")?;
+    let salt = BASE64.decode(next("s=")?).ok()?;
+    Some((nonce, salt, next("i=")?.parse().ok()?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_example_of_rfc_7677_comes_out() {
+        let nonce = "rOprNGfwEbeRWgbNEkqO";
+        let scram = Scram::new("SCRAM-SHA-256", "user", false, nonce.into());
+        let challenge =
+            format!("r={nonce}%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096");
+        let proof = scram.prove(challenge.as_bytes(), &Secret::new("pencil"));
+        let proof = proof.unwrap();
+        let expected = ",p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=";
+        assert!(proof.message.ends_with(expected));
+        assert!(proof.is_confirmed_by(b"v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4="));
+        assert!(!proof.is_confirmed_by(b"v="));
+    }
+}

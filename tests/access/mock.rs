@@ -1,0 +1,130 @@
+//! The front door of a broker: TLS, ApiVersions and SASL, written without klar's own wire code.
+
+use std::io::{self, Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::sync::Arc;
+
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::server::WebPkiClientVerifier;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{RootCertStore, ServerConfig, ServerConnection, StreamOwned};
+
+const KEYS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/access/keys");
+
+/// Answers a SASL message, or rejects it with a reason.
+pub type Judge = fn(&str) -> Result<String, String>;
+
+#[derive(Clone, Copy, Default)]
+pub struct Mock {
+    /// Its files in `keys/`; without a certificate it has no TLS.
+    pub certificate: Option<&'static str>,
+    pub key: Option<&'static str>,
+    pub wants_certificate: bool,
+    pub sasl: Option<(&'static str, Judge)>,
+}
+
+/// Serves each connection on a thread until the tests end. Returns the address.
+pub fn listen(serve: impl Fn(&mut TcpStream) -> io::Result<()> + Copy + Send + 'static) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    std::thread::spawn(move || {
+        for mut socket in listener.incoming().flatten() {
+            std::thread::spawn(move || {
+                let _ = serve(&mut socket);
+                // Closing with unread bytes would reset the connection and might lose the answer.
+                let _ = socket.shutdown(std::net::Shutdown::Write);
+                let _ = io::copy(&mut socket, &mut io::sink());
+            });
+        }
+    });
+    address
+}
+
+impl Mock {
+    pub fn tls(certificate: &'static str) -> Mock {
+        Mock {
+            certificate: Some(certificate),
+            ..Mock::default()
+        }
+    }
+
+    pub fn sasl(mechanism: &'static str, judge: Judge) -> Mock {
+        Mock {
+            sasl: Some((mechanism, judge)),
+            ..Mock::default()
+        }
+    }
+
+    pub fn start(self) -> String {
+        listen(move |socket| match self.certificate {
+            Some(file) => self.converse(StreamOwned::new(self.session(file), socket)),
+            None => self.converse(socket),
+        })
+    }
+
+    fn session(self, file: &str) -> ServerConnection {
+        let certificate = |name| CertificateDer::from_pem_file(format!("{KEYS}/{name}")).unwrap();
+        let key = format!("{KEYS}/{}", self.key.unwrap_or("broker.key"));
+        let key = PrivateKeyDer::from_pem_file(key).unwrap();
+        let key = rustls::crypto::ring::sign::any_supported_type(&key).unwrap();
+        let identity = SingleCertAndKey::from(CertifiedKey::new(vec![certificate(file)], key));
+        let mut roots = RootCertStore::empty();
+        roots.add(certificate("ca.pem")).unwrap();
+        let clients = match self.wants_certificate {
+            true => WebPkiClientVerifier::builder(roots.into()).build().unwrap(),
+            false => WebPkiClientVerifier::no_client_auth(),
+        };
+        let config = ServerConfig::builder().with_client_cert_verifier(clients);
+        ServerConnection::new(config.with_cert_resolver(Arc::new(identity)).into()).unwrap()
+    }
+
+    fn converse(self, mut stream: impl Read + Write) -> io::Result<()> {
+        loop {
+            let mut length = [0; 4];
+            stream.read_exact(&mut length)?;
+            let Ok(length) = u16::try_from(u32::from_be_bytes(length)) else {
+                return Ok(());
+            };
+            let mut request = vec![0; length.into()];
+            stream.read_exact(&mut request)?;
+            let body = &request[10 + usize::from(request[9])..];
+            let Some(answer) = self.answer(request[1], body) else {
+                return Ok(());
+            };
+            stream.write_all(&sized(4, &[&request[4..8], &answer].concat()))?;
+            stream.flush()?;
+        }
+    }
+
+    /// `None` hangs up.
+    fn answer(self, api: u8, body: &[u8]) -> Option<Vec<u8>> {
+        let shorts =
+            |all: &[i16]| -> Vec<u8> { all.iter().flat_map(|n| n.to_be_bytes()).collect() };
+        Some(match (api, self.sasl) {
+            // No error and three APIs: Metadata 1, SaslHandshake 0 to 1, SaslAuthenticate 0.
+            (18, _) => shorts(&[0, 0, 3, 3, 1, 1, 17, 0, 1, 36, 0, 0]),
+            (3, None) => vec![0; 12],
+            (17, None) => shorts(&[34, 0, 0]),
+            (17, Some((name, _))) => {
+                let error = if body[2..] == *name.as_bytes() { 0 } else { 33 };
+                [shorts(&[error, 0, 1]), sized(2, name.as_bytes())].concat()
+            }
+            (36, Some((_, judge))) => match judge(std::str::from_utf8(&body[4..]).unwrap()) {
+                Ok(reply) => [shorts(&[0, -1]), sized(4, reply.as_bytes())].concat(),
+                Err(why) => [shorts(&[58]), sized(2, why.as_bytes()), sized(4, b"")].concat(),
+            },
+            _ => return None,
+        })
+    }
+}
+
+fn sized(width: usize, bytes: &[u8]) -> Vec<u8> {
+    [&(bytes.len() as u32).to_be_bytes()[4 - width..], bytes].concat()
+}
+
+/// Accepts exactly this message.
+pub fn only(expected: &str, message: &str) -> Result<String, String> {
+    let accepted = (message == expected).then(String::new);
+    accepted.ok_or("Invalid username or password".into())
+}
