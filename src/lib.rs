@@ -25,6 +25,11 @@ pub mod inspect;
 #[doc(hidden)]
 pub mod wire;
 
+/// Record batches as pictures show them: cells, transactions, one record. *Pure.*
+#[deny(clippy::disallowed_methods, clippy::disallowed_types)]
+#[doc(hidden)]
+pub mod contents;
+
 /// The wires between brokers as data: cut, held, slow, lossy. *Pure.*
 #[deny(clippy::disallowed_methods, clippy::disallowed_types)]
 #[doc(hidden)]
@@ -75,6 +80,11 @@ pub mod runtime;
 /// A small Kafka client as a state machine. *Pure.*
 #[deny(clippy::disallowed_methods, clippy::disallowed_types)]
 pub mod client;
+
+/// What Kafka's protocol reveals of any cluster, asked within a budget. *Pure.*
+#[deny(clippy::disallowed_methods, clippy::disallowed_types)]
+#[doc(hidden)]
+pub mod survey;
 
 /// Bytes of a file ⇄ records: tables, JSON, plain lines. *Pure.*
 #[deny(clippy::disallowed_methods, clippy::disallowed_types)]

@@ -38,6 +38,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("plants", &[]),
     ("inspect", &["ids"]),
     ("wire", &["ids"]),
+    ("contents", &["ids", "inspect", "wire"]),
     ("links", &["ids"]),
     ("system", &[]),
     ("storage", &["ids", "plants", "wire", "system"]),
@@ -50,7 +51,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
         "broker",
         &[
             "ids", "plants", "inspect", "wire", "links", "storage", "metadata", "quorum", "group",
-            "txn", "replica",
+            "txn", "replica", "contents",
         ],
     ),
     (
@@ -61,13 +62,19 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ),
     // The producer of the panels is described by `inspect::ProducerPlan`, plain data like `ids`.
     ("client", &["ids", "inspect", "wire"]),
+    (
+        "survey",
+        &[
+            "ids", "inspect", "wire", "contents", "metadata", "quorum", "group", "client",
+        ],
+    ),
     ("formats", &["ids", "inspect"]),
     ("access", &["ids", "inspect", "wire", "client", "system"]),
     (
         "cluster",
         &[
             "ids", "inspect", "wire", "links", "system", "storage", "broker", "runtime", "client",
-            "formats", "access",
+            "formats", "access", "survey",
         ],
     ),
     (
@@ -271,6 +278,7 @@ const ROOMS: &[(&str, Rooms)] = &[
         "cluster",
         &[
             ("blocking", &[]),
+            ("callers", &["concluded", "link"]),
             ("chance", &[]),
             ("concluded", &[]),
             ("control", &["link"]),
@@ -307,11 +315,25 @@ const ROOMS: &[(&str, Rooms)] = &[
             ("transfers", &["browse", "concluded", "link", "way"]),
             // What a test does with it.
             ("embedded", &["blocking", "link", "start_file"]),
+            // The loop of a cluster that klar does not run.
+            (
+                "remote",
+                &[
+                    "callers",
+                    "commands",
+                    "concluded",
+                    "link",
+                    "picture",
+                    "transfers",
+                    "wires",
+                ],
+            ),
             // The one loop that owns all this, and how it comes up.
             (
                 "core",
                 &[
                     "brokers",
+                    "callers",
                     "commands",
                     "concluded",
                     "link",

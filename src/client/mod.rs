@@ -23,6 +23,7 @@ pub use admin::{
     Placement, TransactionAdmin,
 };
 pub use cluster_view::{ClusterView, PartitionView, TopicView};
+pub(crate) use consumer::aborted;
 pub use consumer::{
     Consumer, ConsumerConfig, ConsumerEvent, Fetched, OffsetQuery, Progress, Start, Visited,
 };

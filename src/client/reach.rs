@@ -1,5 +1,6 @@
 //! How a client reaches its cluster: addresses to begin with, and patience.
 
+use std::fmt;
 use std::net::SocketAddr;
 
 /// Where a broker listens.
@@ -7,6 +8,17 @@ use std::net::SocketAddr;
 pub struct Address {
     pub host: String,
     pub port: u16,
+}
+
+impl fmt::Display for Address {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Address { host, port } = self;
+        if host.contains(':') {
+            write!(f, "[{host}]:{port}")
+        } else {
+            write!(f, "{host}:{port}")
+        }
+    }
 }
 
 impl From<SocketAddr> for Address {

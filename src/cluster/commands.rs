@@ -240,6 +240,20 @@ impl Commands {
         }
     }
 
+    /// Stops all producers and consumers. Records that were handed over are still delivered, and members leave.
+    pub fn stop_writers(&mut self, now: Time) {
+        self.producing.stop_all(now);
+        let consumers = self.consuming.stop_all(now);
+        for client in self.producing.clients().into_iter().chain(consumers) {
+            self.pump(now, client);
+        }
+    }
+
+    /// True while a producer runs, or is still ending its transaction.
+    pub fn is_producing(&self) -> bool {
+        self.producing.any_run()
+    }
+
     /// True while the admin still works, or a member is about to leave.
     pub fn is_finishing(&self) -> bool {
         self.consuming.is_leaving() || self.topics.as_ref().is_some_and(Topics::is_busy)
@@ -305,7 +319,7 @@ impl Commands {
                 .browser
                 .as_mut()
                 .map(|b| &mut b.consumer as &mut dyn Machine),
-            Client::Browse(_) => None,
+            Client::Browse(_) | Client::Survey => None,
             Client::Single(_) | Client::Producer(_) => self.producing.machine(client),
             Client::Consumer(number) => self.consuming.machine(number),
         }
@@ -378,6 +392,7 @@ impl Commands {
                 self.concluded.append(&mut self.producing.concluded);
             }
             Client::Consumer(number) => self.news |= self.consuming.step(now, number),
+            Client::Survey => {}
         }
     }
 
@@ -422,6 +437,6 @@ pub fn tell(machine: &mut dyn Machine, now: Time, link: LinkId, event: WireEvent
     match event {
         WireEvent::Connected => machine.on_connected(now, link),
         WireEvent::Frame(frame) => machine.on_frame(now, link, frame),
-        WireEvent::Disconnected { why } => machine.on_disconnected(now, link, &why),
+        WireEvent::Disconnected { why, .. } => machine.on_disconnected(now, link, &why),
     }
 }

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use super::brokers::pace::PaceCommand;
 use super::brokers::remains::Found;
 use super::brokers::{BrokerCommand, Brokers, News};
+use super::callers::Callers;
 use super::commands::Commands;
 use super::concluded::Concluded;
 use super::link::{Reach, Reply, Request, going_down};
@@ -27,7 +28,7 @@ use super::wires::{Happened, Wires};
 use super::{ClusterEnd, ClusterFacts};
 use crate::ids::{BrokerId, Time};
 use crate::inspect::{
-    ClusterSnapshot, Command, CommandId, EndTransaction, EventKind, Failure, Focus, Outcome,
+    ClusterSnapshot, Command, CommandId, EndTransaction, EventKind, Failure, Focus,
 };
 use crate::runtime::{Clock, Ended, Told};
 
@@ -48,15 +49,13 @@ pub struct Core {
     askers: Vec<Asker>,
     /// How many asked for one so far.
     looks: u64,
-    /// Who waits for a command's end.
-    waiting: BTreeMap<CommandId, Caller>,
+    callers: Callers,
     /// Why the brokers stop, once deletions that waited are done or this moment has come.
     stopping: Option<(String, Instant)>,
     /// The brokers were told to stop: the last one's end is the cluster's.
     stops: bool,
     /// Show crashed brokers instead of ending.
     stays_after_crash: bool,
-    next_command: Arc<AtomicU64>,
     /// Brokers that are forgotten once their command has succeeded.
     removing: BTreeMap<CommandId, BrokerId>,
     start_files: StartFiles,
@@ -74,13 +73,6 @@ struct Asker {
     awaits: BTreeSet<BrokerId>,
     /// Not longer than this.
     until: Instant,
-}
-
-/// One who waits for a command's end.
-struct Caller {
-    reply: Reply,
-    /// The command is a step of a larger one, whose outcome is the one that pictures have.
-    is_step: bool,
 }
 
 /// The queues the loop reads.
@@ -118,11 +110,10 @@ impl Core {
             show,
             askers: Vec::new(),
             looks: 0,
-            waiting: BTreeMap::new(),
+            callers: Callers::new(next_command),
             stopping: None,
             stops: false,
             stays_after_crash: false,
-            next_command,
             removing: BTreeMap::new(),
             start_files: StartFiles::new(errands.clone()),
             transfers: Transfers::new(errands),
@@ -291,7 +282,7 @@ impl Core {
                 }
             }
             Request::Read(plan, text, reply) => {
-                let id = self.expect_end(reply, true);
+                let id = self.callers.expect_end(reply, true);
                 self.run_transfer(id, |transfers, now| transfers.tell(now, id, plan, text));
             }
             Request::Transfer(id, news) => {
@@ -420,36 +411,21 @@ impl Core {
     }
 
     fn conclude(&mut self, concluded: Concluded) {
-        let Concluded { id, result } = concluded;
-        if let Some(broker) = self.removing.remove(&id)
-            && result.is_ok()
+        if let Some(broker) = self.removing.remove(&concluded.id)
+            && concluded.result.is_ok()
         {
             self.brokers.forget(broker);
             self.commands.know_brokers(self.brokers.addresses());
         }
-        let caller = self.waiting.remove(&id);
-        let is_step = caller.as_ref().is_some_and(|caller| caller.is_step);
-        if let Some(caller) = caller {
-            // One that hung up needs no answer.
-            let _ = caller.reply.send(result.clone());
-        }
-        if !is_step {
-            self.chronicle.conclude(Outcome { id, result });
+        if let Some(outcome) = self.callers.conclude(concluded) {
+            self.chronicle.conclude(outcome);
         }
         self.show.news();
     }
 
     fn run_for(&mut self, command: Command, reply: Reply, is_step: bool) {
-        let id = self.expect_end(reply, is_step);
+        let id = self.callers.expect_end(reply, is_step);
         self.run_command(id, command);
-    }
-
-    /// A number for a command whose end somebody waits for.
-    fn expect_end(&mut self, reply: Reply, is_step: bool) -> CommandId {
-        let id = CommandId(self.next_command.fetch_add(1, Ordering::Relaxed));
-        self.waiting.retain(|_, caller| !caller.reply.is_closed());
-        self.waiting.insert(id, Caller { reply, is_step });
-        id
     }
 
     /// Stops all brokers; the loop ends with the last one's report. Without any it ends here.

@@ -159,6 +159,11 @@ impl ClusterLink {
         if !self.looking.swap(true, Ordering::AcqRel) && !self.try_send(Request::Look) {
             self.looking.store(false, Ordering::Release);
         }
+        self.peek()
+    }
+
+    /// The newest picture, without asking for the next.
+    pub(crate) fn peek(&self) -> Arc<ClusterSnapshot> {
         Arc::clone(&self.shown.borrow())
     }
 

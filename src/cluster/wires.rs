@@ -13,7 +13,7 @@ use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, spawn_local};
 
-use crate::access::Access;
+use crate::access::{Access, Trouble, failure};
 use crate::client::{Action, Address, LinkId, LinksConfig};
 
 /// One of klar's own clients.
@@ -33,6 +33,8 @@ pub enum Client {
     Producer(u64),
     /// A member of a group, or a reader of partitions.
     Consumer(u64),
+    /// Asks a remote cluster for its picture.
+    Survey,
 }
 
 /// What happened on a connection.
@@ -40,7 +42,11 @@ pub enum Client {
 pub enum WireEvent {
     Connected,
     Frame(Bytes),
-    Disconnected { why: String },
+    Disconnected {
+        why: String,
+        /// What dialing a remote cluster ran into.
+        trouble: Option<Trouble>,
+    },
 }
 
 /// An event with the connection it is about.
@@ -137,11 +143,11 @@ impl Wires {
                     None => converse(dial(&to, own).await?, queue, &report).await,
                 }
             };
-            let why = match conversation.await {
-                Ok(()) => "the broker closed the connection".to_owned(),
-                Err(error) => error.to_string(),
+            let (why, trouble) = match conversation.await {
+                Ok(()) => ("the broker closed the connection".to_owned(), None),
+                Err(error) => (error.to_string(), failure(&error).cloned()),
             };
-            report(WireEvent::Disconnected { why }).await;
+            report(WireEvent::Disconnected { why, trouble }).await;
         });
         let task = task.abort_handle();
         self.open.insert((client, link), Wire { outgoing, task });
@@ -237,17 +243,22 @@ fn take_frame(buffer: &mut BytesMut) -> io::Result<Option<Bytes>> {
     let length = usize::try_from(declared)
         .ok()
         .filter(|length| *length <= ANSWER_MAX_BYTES)
-        .ok_or_else(|| {
-            io::Error::new(
-                io::ErrorKind::InvalidData,
-                format!("an answer of {declared} bytes"),
-            )
-        })?;
+        .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, no_length(*prefix)))?;
     if buffer.len() < 4 + length {
         return Ok(None);
     }
     let frame = buffer.split_to(4 + length).freeze().slice(4..);
     Ok(Some(frame))
+}
+
+/// What came where an answer's length belongs.
+fn no_length(prefix: [u8; 4]) -> String {
+    match &prefix {
+        [0x15 | 0x16, 3, ..] => "it speaks TLS".to_owned(),
+        b"HTTP" => "it speaks HTTP".to_owned(),
+        b"SSH-" => "it speaks SSH".to_owned(),
+        _ => format!("an answer of {} bytes", i32::from_be_bytes(prefix)),
+    }
 }
 
 /// A client of the brokers listening there.

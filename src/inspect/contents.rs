@@ -1,6 +1,7 @@
 //! What the window asks a picture to contain beside totals, and what it then contains: lanes, one record, one
 //! segment, a search.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -40,6 +41,28 @@ pub struct RecordFocus {
     pub topic: String,
     pub partition: PartitionIndex,
     pub offset: Offset,
+}
+
+impl RecordFocus {
+    pub(crate) fn absent(&self, why: impl Into<String>) -> RecordAnswer {
+        RecordAnswer::Absent {
+            partition: self.partition,
+            offset: self.offset,
+            why: why.into(),
+        }
+    }
+
+    /// The answer if its offset is not among those of the log.
+    pub(crate) fn outside(&self, Range { start, end }: Range<Offset>) -> Option<RecordAnswer> {
+        let why = if self.offset < start {
+            format!("The log starts at offset {start}: what was before is deleted.")
+        } else if self.offset >= end {
+            format!("The log ends at offset {end}: nothing has been written here yet.")
+        } else {
+            return None;
+        };
+        Some(self.absent(why))
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -319,7 +319,12 @@ impl EventKind {
                 ..
             } => {
                 let members = counted(i64::from(*members), "member");
-                format!("Group {group} is {to} in generation {generation} with {members}: {cause}.")
+                // Remote clusters do not report the generation of a classic group.
+                let generation = match generation {
+                    0.. => format!(" in generation {generation}"),
+                    _ => String::new(),
+                };
+                format!("Group {group} is {to}{generation} with {members}: {cause}.")
             }
             ProducerFenced {
                 transactional_id,

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::ClusterSnapshot;
+use super::{ClusterSnapshot, Reported};
 use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
 
 /// How a group's members agree who reads what.
@@ -160,7 +160,7 @@ impl GroupSnapshot {
     }
 
     /// Every partition it has committed, is about to commit or is to read, by topic and number. Partitions of topics that are gone are
-    /// left out: nothing can be behind there.
+    /// left out: nothing can be behind there. So are those of a remote cluster whose offsets are not known yet.
     pub fn lags<'a>(&'a self, picture: &'a ClusterSnapshot) -> Vec<GroupLag<'a>> {
         let mut owners = std::collections::BTreeMap::new();
         for member in &self.members {
@@ -180,7 +180,9 @@ impl GroupSnapshot {
         let keys = keys.chain(pending);
         let keys: std::collections::BTreeSet<_> = keys.collect();
         let one = |(topic, partition): (&'a str, PartitionIndex)| {
-            let shown = picture.partition(topic, partition)?;
+            let shown = picture
+                .partition(topic, partition)
+                .filter(|shown| shown.reported > Reported::Placement)?;
             Some(GroupLag {
                 topic,
                 partition,

@@ -17,21 +17,22 @@ thread_local! {
     static READ: RefCell<BTreeSet<Known>> = const { RefCell::new(BTreeSet::new()) };
 }
 
-/// Reads such a text. It is never freed, so each is kept once, and there are limits.
+/// Reads such a text.
 pub fn read<'de, D: Deserializer<'de>>(from: D) -> Result<Known, D::Error> {
-    let text = String::deserialize(from)?;
+    intern(&String::deserialize(from)?).ok_or_else(|| {
+        D::Error::custom(format!(
+            "more than {TEXTS_MOST} names and descriptions, or one of more than {TEXT_BYTES} bytes"
+        ))
+    })
+}
+
+/// Makes such a text. It is never freed, so each is kept once; `None` beyond the limits.
+pub fn intern(text: &str) -> Option<Known> {
     READ.with_borrow_mut(|texts| {
-        if let Some(known) = texts.get(text.as_str()) {
-            return Ok(*known);
+        if !texts.contains(text) && texts.len() < TEXTS_MOST && text.len() <= TEXT_BYTES {
+            texts.insert(text.to_owned().leak());
         }
-        if texts.len() == TEXTS_MOST || text.len() > TEXT_BYTES {
-            return Err(D::Error::custom(format!(
-                "more than {TEXTS_MOST} names and descriptions, or one of more than {TEXT_BYTES} bytes"
-            )));
-        }
-        let known: Known = text.leak();
-        texts.insert(known);
-        Ok(known)
+        texts.get(text).copied()
     })
 }
 

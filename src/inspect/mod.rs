@@ -42,6 +42,7 @@ pub use event_words::share;
 pub use files::*;
 pub use groups::*;
 pub use known::Known;
+pub(crate) use known::intern;
 pub use listeners::*;
 pub use remote::*;
 pub use reset::*;

@@ -8,6 +8,8 @@ pub mod live;
 pub mod recorded;
 #[doc(hidden)]
 pub mod recording;
+#[doc(hidden)]
+pub mod remote;
 
 use std::sync::Arc;
 

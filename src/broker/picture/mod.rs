@@ -10,7 +10,6 @@ mod quorum;
 mod record;
 mod replicas;
 mod segment;
-mod spans;
 mod transactions;
 
 use std::collections::{BTreeMap, BTreeSet};

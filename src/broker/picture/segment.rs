@@ -5,11 +5,12 @@
 
 use std::sync::Arc;
 
-use super::record::batch_detail;
+use super::record::locate;
 use crate::broker::Broker;
+use crate::contents::batch_detail;
 use crate::ids::{Offset, Time};
 use crate::inspect::{BatchDetail, SEGMENT_BATCHES, SegmentDetail, SegmentFocus};
-use crate::storage::{BatchPlace, Disk, Log};
+use crate::storage::{Disk, Log};
 use crate::wire::records::{BatchView, Codec, batches};
 
 /// Log bytes read for one detail.
@@ -142,15 +143,9 @@ fn list_batches(
             if listed.len() == SEGMENT_BATCHES {
                 return (listed, true);
             }
-            let place = BatchPlace {
-                header: *batch.header(),
-                segment: first.segment,
-                position,
-                bytes: bytes::Bytes::new(),
-                crc_ok: batch.crc_ok(),
-            };
-            let expanded = expanded(&batch, &mut unpackable);
-            listed.push(batch_detail(&batch, &place, expanded));
+            let mut detail = batch_detail(&batch, expanded(&batch, &mut unpackable));
+            locate(&mut detail, first.segment, position);
+            listed.push(detail);
             position += batch.bytes().len() as u64;
             read_bytes += batch.bytes().len();
             at = batch.header().next_offset();

@@ -8,14 +8,14 @@ use crate::wire::records::BatchHeader;
 
 /// An aborted transaction with records at or after the offset that was fetched.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Aborted {
+pub struct Aborted {
     producer: ProducerId,
     /// Its first record in the partition.
     first: Offset,
 }
 
 /// The list in the order in which the transactions begin.
-pub(super) fn in_order(listed: Vec<AbortedTransaction>) -> Vec<Aborted> {
+pub fn in_order(listed: Vec<AbortedTransaction>) -> Vec<Aborted> {
     let mut all: Vec<Aborted> = listed
         .into_iter()
         .map(|one| Aborted {
@@ -28,7 +28,7 @@ pub(super) fn in_order(listed: Vec<AbortedTransaction>) -> Vec<Aborted> {
 }
 
 /// Looks at the batches of one answer in turn.
-pub(super) struct Sieve<'a> {
+pub struct Sieve<'a> {
     /// Those that begin later.
     later: &'a [Aborted],
     /// Producers whose aborted transaction has begun and not ended.

@@ -5,7 +5,7 @@
 //! Records of open and aborted transactions are given out like any other, unless the isolation level is
 //! read_committed: then nothing aborted is shown, and nothing at or after the last stable offset is given out.
 
-mod aborted;
+pub(crate) mod aborted;
 mod fetched;
 mod requests;
 

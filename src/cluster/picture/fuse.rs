@@ -20,9 +20,9 @@ use crate::inspect::{
 /// The newest events and outcomes, each bounded.
 #[derive(Debug, Default)]
 pub struct Chronicle {
-    events: VecDeque<Arc<Event>>,
-    outcomes: VecDeque<Outcome>,
-    newest: u64,
+    pub events: VecDeque<Arc<Event>>,
+    pub outcomes: VecDeque<Outcome>,
+    pub newest: u64,
 }
 
 /// What the cluster adds to the brokers' pictures.

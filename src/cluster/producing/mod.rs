@@ -221,6 +221,16 @@ impl Producing {
         Some(Client::Producer(producer))
     }
 
+    pub fn stop_all(&mut self, now: Time) {
+        for plan in self.plans.values_mut() {
+            plan.close(now);
+        }
+    }
+
+    pub fn any_run(&self) -> bool {
+        !self.plans.is_empty()
+    }
+
     pub fn machine(&mut self, client: Client) -> Option<&mut dyn Machine> {
         match client {
             Client::Single(number) => self

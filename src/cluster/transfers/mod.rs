@@ -246,6 +246,15 @@ impl Transfers {
         }
     }
 
+    /// Cancels those that write to the cluster.
+    pub fn cancel_imports(&mut self) {
+        for running in self.running.values_mut() {
+            running
+                .cancel
+                .take_if(|_| running.picture.way == TransferWay::Import);
+        }
+    }
+
     pub fn any_run(&self) -> bool {
         !self.running.is_empty()
     }

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use crate::ids::{Offset, ProducerEpoch, ProducerId};
 use crate::inspect::{TransactionOutcome, TransactionSpan};
-use crate::storage::{AbortedTransaction, Disk, Log};
 use crate::wire::records::{BatchView, EndMarker};
 
 /// A batch in a lane.
@@ -42,19 +41,15 @@ impl Batch {
     }
 }
 
-/// The transactions that wrote these batches, by where they begin. Whatever happened to them behind the batches the log
-/// says.
+/// The transactions that wrote these batches, by where they begin.
 pub(super) fn spans<'a>(
     batches: impl Iterator<Item = &'a Batch>,
-    log: &mut Log,
-    disk: &mut dyn Disk,
+    mut later: impl FnMut(ProducerId, Offset) -> TransactionOutcome,
 ) -> Vec<TransactionSpan> {
     let mut spans: Vec<TransactionSpan> = Vec::new();
     // Those whose marker has not come yet, by producer.
     let mut open: BTreeMap<ProducerId, usize> = BTreeMap::new();
-    let mut range: Option<(Offset, Offset)> = None;
     for batch in batches {
-        range = Some((range.map_or(batch.first, |(first, _)| first), batch.end));
         let Some(part) = batch.part else {
             continue;
         };
@@ -76,39 +71,18 @@ pub(super) fn spans<'a>(
         spans[place].outcome = outcome(committed);
         open.remove(&part.producer);
     }
-    if let Some((first, end)) = range
-        && !open.is_empty()
-    {
-        // What cannot be read is not known to be aborted.
-        let aborted = log.aborted(disk, first, end).unwrap_or_default();
-        for (producer, place) in open {
-            let begins = spans[place].batches.first().map_or(end, |batch| batch.0);
-            spans[place].outcome = later_outcome(log, &aborted, producer, begins);
+    for (producer, place) in open {
+        if let Some((first, _)) = spans[place].batches.first() {
+            spans[place].outcome = later(producer, *first);
         }
     }
     spans
 }
 
-fn outcome(committed: bool) -> TransactionOutcome {
+/// How a transaction ended.
+pub fn outcome(committed: bool) -> TransactionOutcome {
     match committed {
         true => TransactionOutcome::Committed,
         false => TransactionOutcome::Aborted,
     }
-}
-
-/// What became of the transaction in which a producer wrote at `offset`.
-fn later_outcome(
-    log: &Log,
-    aborted: &[AbortedTransaction],
-    producer: ProducerId,
-    offset: Offset,
-) -> TransactionOutcome {
-    let mut open = log.open_transactions();
-    if open.any(|one| one.producer == producer && one.first <= offset) {
-        return TransactionOutcome::Open;
-    }
-    let covers = |one: &AbortedTransaction| {
-        one.producer == producer && (one.first..=one.marker).contains(&offset)
-    };
-    outcome(!aborted.iter().any(covers))
 }

@@ -1,0 +1,103 @@
+//! One record with its batch, in full.
+
+use super::lane::kind;
+use crate::ids::PartitionIndex;
+use crate::inspect::{BatchDetail, DETAIL_BYTES, RecordAnswer, RecordDetail, RecordFocus};
+use crate::wire::records::{BatchView, Record, partition_for_key};
+
+/// Bytes a batch may expand to for one record in it …
+const EXPANDED_BYTES: usize = 8 * 1024 * 1024;
+/// … or this many times what it takes compressed, if that is more.
+const EXPANSION: usize = 4;
+/// Headers shown of a record.
+const HEADERS_SHOWN: usize = 1_000;
+
+/// The focused record from the batch that covers its offset, in a topic with so many partitions.
+pub fn record_in(batch: &BatchView<'_>, focus: &RecordFocus, partitions: i32) -> RecordAnswer {
+    match find(batch, focus, partitions) {
+        Ok(Some(detail)) => RecordAnswer::Found(Box::new(detail)),
+        Ok(None) => focus.absent("The batch is there, but its record was compacted away."),
+        Err(why) => focus.absent(format!("Its batch does not unpack: {why}.")),
+    }
+}
+
+fn find(
+    batch: &BatchView<'_>,
+    focus: &RecordFocus,
+    partitions: i32,
+) -> Result<Option<RecordDetail>, String> {
+    let whole = batch.body().len();
+    let limit = EXPANDED_BYTES.max(whole.saturating_mul(EXPANSION));
+    let mut records = batch.records(limit).map_err(|e| e.to_string())?;
+    let mut found = None;
+    while let Some(record) = records.next_record().map_err(|e| e.to_string())? {
+        if record.offset == focus.offset && found.is_none() {
+            found = Some(detail(&record, focus, batch, partitions));
+        }
+    }
+    let uncompressed = records.uncompressed_bytes(whole);
+    Ok(found.map(|mut detail| {
+        detail.batch.uncompressed_bytes = uncompressed;
+        detail
+    }))
+}
+
+fn detail(
+    record: &Record<'_>,
+    focus: &RecordFocus,
+    batch: &BatchView<'_>,
+    partitions: i32,
+) -> RecordDetail {
+    let control = batch.header().is_control();
+    let cut = |part: &[u8]| part[..part.len().min(DETAIL_BYTES)].to_vec();
+    let len = |part: Option<&[u8]>| part.map_or(0, |part| part.len() as u64);
+    let headers = record.headers().take(HEADERS_SHOWN);
+    RecordDetail {
+        topic: focus.topic.clone(),
+        partition: focus.partition,
+        offset: record.offset,
+        timestamp_ms: record.timestamp_ms,
+        kind: kind(record, control),
+        key: record.key.map(cut),
+        key_len: len(record.key),
+        value: record.value.map(cut),
+        value_len: len(record.value),
+        headers: headers
+            .map(|(key, value)| (cut(key), value.map(cut)))
+            .collect(),
+        batch: batch_detail(batch, 0),
+        partition_by_key: by_key(record.key.filter(|_| !control), partitions),
+    }
+}
+
+fn by_key(key: Option<&[u8]>, partitions: i32) -> Option<PartitionIndex> {
+    key.map(|key| partition_for_key(key, partitions))
+}
+
+/// A batch's header as pictures show it, without a place in a file.
+pub fn batch_detail(batch: &BatchView<'_>, uncompressed_bytes: u64) -> BatchDetail {
+    let header = batch.header();
+    BatchDetail {
+        base_offset: header.base_offset,
+        last_offset: header.last_offset(),
+        leader_epoch: header.leader_epoch,
+        crc: header.crc,
+        crc_ok: batch.crc_ok(),
+        compression: header
+            .codec()
+            .map_or_else(|e| e.to_string(), |codec| codec.to_string()),
+        log_append_time: header.is_log_append_time(),
+        transactional: header.is_transactional(),
+        control: header.is_control(),
+        producer_id: header.producer_id,
+        producer_epoch: header.producer_epoch,
+        base_sequence: header.base_sequence,
+        base_timestamp_ms: header.base_timestamp_ms,
+        max_timestamp_ms: header.max_timestamp_ms,
+        records: header.record_count,
+        bytes: u32::try_from(header.total_bytes()).unwrap_or(u32::MAX),
+        uncompressed_bytes,
+        segment: String::new(),
+        position: 0,
+    }
+}

@@ -1,0 +1,82 @@
+//! How much klar allows itself to ask of a cluster that it does not own.
+
+use std::collections::VecDeque;
+
+use crate::ids::Time;
+use crate::inspect::Spent;
+
+/// Requests within any second, to all brokers together. Opening a connection counts as one.
+pub const MAX_REQUESTS_PER_S: u32 = 20;
+/// Bytes of answers a second, on average. An answer's size is known only afterwards, so a pause makes up for a large one.
+pub const MAX_BYTES_PER_S: u64 = 2 * 1024 * 1024;
+/// The longest pause that one answer can ask for (KIP-219), milliseconds.
+const MAX_THROTTLE_MS: i32 = 300_000;
+const SECOND_MS: i64 = 1_000;
+
+#[derive(Default)]
+pub struct Budget {
+    requests: u64,
+    bytes: u64,
+    /// Of the last second.
+    sent: VecDeque<Time>,
+    received: VecDeque<(Time, u64)>,
+    /// When all bytes so far would have arrived at the allowed rate.
+    paid_at: Time,
+    throttled_until: Time,
+}
+
+impl Budget {
+    /// Whether one more request may be sent.
+    pub fn allows(&mut self, now: Time) -> bool {
+        self.age(now);
+        self.sent.len() < MAX_REQUESTS_PER_S as usize
+            && self.paid_at <= now.plus_ms(SECOND_MS)
+            && self.throttled_until <= now
+    }
+
+    pub fn count_request(&mut self, now: Time) {
+        self.requests += 1;
+        self.sent.push_back(now);
+    }
+
+    pub fn count_answer(&mut self, now: Time, bytes: usize) {
+        self.bytes += bytes as u64;
+        self.received.push_back((now, bytes as u64));
+        self.paid_at = self.paid_at.max(now).plus_us(cost_us(bytes));
+    }
+
+    /// Obeys an answer's `throttle_time_ms`.
+    pub fn throttle(&mut self, now: Time, throttle_ms: i32) {
+        let until = now.plus_ms(throttle_ms.min(MAX_THROTTLE_MS).into());
+        self.throttled_until = self.throttled_until.max(until);
+    }
+
+    pub fn spent(&mut self, now: Time) -> Spent {
+        self.age(now);
+        Spent {
+            requests: self.requests,
+            bytes: self.bytes,
+            requests_per_s: self.sent.len() as u32,
+            bytes_per_s: self.received.iter().map(|(_, bytes)| bytes).sum(),
+            max_requests_per_s: MAX_REQUESTS_PER_S,
+            max_bytes_per_s: MAX_BYTES_PER_S,
+            throttled_until: Some(self.throttled_until).filter(|until| *until > now),
+        }
+    }
+
+    fn age(&mut self, now: Time) {
+        let second_ago = now.plus_ms(-SECOND_MS);
+        self.sent.retain(|at| *at > second_ago);
+        self.received.retain(|(at, _)| *at > second_ago);
+    }
+}
+
+/// How long so many bytes use up the whole budget, microseconds.
+pub fn cost_us(bytes: usize) -> u64 {
+    bytes as u64 * 1_000_000 / MAX_BYTES_PER_S
+}
+
+/// The pause after so many failures in a row, milliseconds: half a second, doubled up to half a minute.
+pub fn backoff_ms(failures: u32) -> i64 {
+    (250 << failures.min(8)).min(30_000)
+}

@@ -1,0 +1,89 @@
+//! What to say about a cluster that is wrong, slow or cut off.
+
+use crate::client::Address;
+use crate::ids::BrokerId;
+use crate::inspect::{Failure, one_line};
+
+fn failure(name: &str, what: &str, what_to_do: &str) -> Failure {
+    Failure {
+        name: name.into(),
+        what: one_line(what).into(),
+        what_to_do: what_to_do.into(),
+    }
+}
+
+pub fn cut_off(to: &Address, why: &str) -> Failure {
+    failure(
+        "CUT_OFF",
+        &format!("The connection to {to} failed: {why}"),
+        "Check the broker and the network. klar keeps trying",
+    )
+}
+
+pub fn not_kafka(to: &Address, why: &str) -> Failure {
+    failure(
+        "NOT_KAFKA",
+        &format!("{to} did not answer Kafka's first request: {why}"),
+        "Check the port. If the listener uses TLS, set security.protocol to SSL or SASL_SSL",
+    )
+}
+
+pub fn closed_after_versions(to: &Address) -> Failure {
+    failure(
+        "CLOSED_BY_BROKER",
+        &format!("{to} speaks Kafka's protocol, but closed the connection at the first question"),
+        "The listener probably requires a login: set security.protocol to SASL_PLAINTEXT or SASL_SSL",
+    )
+}
+
+pub fn no_broker(to: &Address) -> Failure {
+    failure(
+        "NOT_A_BROKER",
+        &format!("{to} does not answer Metadata as brokers do since Kafka 1.0"),
+        "Use the address of a broker's listener, not a controller's",
+    )
+}
+
+pub fn slow(to: &Address, waited_ms: i64) -> Failure {
+    failure(
+        "NO_ANSWER",
+        &format!(
+            "{to} has not answered for more than {} s",
+            waited_ms / 1_000
+        ),
+        "The broker may be overloaded or paused, or a firewall drops the packets. klar keeps trying",
+    )
+}
+
+pub fn out_of_order(to: &Address) -> Failure {
+    failure(
+        "WRONG_ANSWER",
+        &format!("{to} sent an answer to a request that klar did not send"),
+        "Check the port, and any proxy between klar and the broker",
+    )
+}
+
+/// A broker that the cluster lists has never answered at the address it advertises.
+pub fn advertised(broker: BrokerId, to: &Address, cause: &Failure) -> Failure {
+    failure(
+        &cause.name,
+        &format!("Broker {broker} advertises {to}. {}", cause.what),
+        "Clients dial that address after the first one. Make it reachable from here, or correct advertised.listeners",
+    )
+}
+
+pub fn another_cluster(before: &str, now: &str) -> Failure {
+    failure(
+        "ANOTHER_CLUSTER",
+        &format!("Cluster {now} answers where cluster {before} did"),
+        "Check where the address or its tunnel leads, then open the cluster again",
+    )
+}
+
+pub fn too_large(what: &str, count: usize, limit: usize) -> Failure {
+    failure(
+        "TOO_LARGE",
+        &format!("The cluster lists {count} {what}, and klar shows at most {limit}"),
+        "Connect as a user who may describe less of it",
+    )
+}
