@@ -139,7 +139,10 @@ impl Window {
         loop {
             match records.next_record() {
                 Ok(Some(record)) if record.offset < wanted.end => {
-                    if record.offset >= wanted.start {
+                    // Offsets that repeat or go back are damage, and would let a lane grow without a limit.
+                    let last = self.cells.back().map(|held| held.cell.offset);
+                    if record.offset >= wanted.start && last.is_none_or(|last| last < record.offset)
+                    {
                         let control = batch.header().is_control();
                         self.cells.push_back(hold(&record, control));
                     }

@@ -101,8 +101,9 @@ impl Schedule {
     ) {
         let turn = self.turns.entry(slot).or_default();
         turn.unchanged = if has_news { 0 } else { turn.unchanged + 1 };
-        turn.due = now.plus_ms(every_ms * turn.unchanged.clamp(1, MAX_STRETCH));
         turn.not_before = rested(now, slot, bytes);
+        let interval_ms = every_ms.max(turn.not_before.as_ms() - now.as_ms());
+        turn.due = now.plus_ms(interval_ms * turn.unchanged.clamp(1, MAX_STRETCH));
         turn.failures = 0;
         turn.refusal = None;
     }

@@ -19,6 +19,7 @@ mod pace;
 mod plug;
 mod program;
 mod released;
+mod remote;
 mod serve;
 mod start_files;
 mod transactions;

@@ -1,0 +1,268 @@
+//! klar's own brokers, opened as a remote cluster: what the protocol reveals equals what they report from inside.
+
+use std::io::{Read as _, Write as _};
+use std::net::{SocketAddr, TcpListener};
+
+use klar::Cluster;
+use klar::access::Access;
+use klar::ids::{Offset, PartitionIndex};
+use klar::inspect::*;
+use klar::source::{Abilities, Source as _};
+
+use super::watcher::Watcher;
+
+const FIRST: PartitionIndex = PartitionIndex(0);
+
+fn open(bootstrap: &str) -> Watcher {
+    let servers = bootstrap
+        .split(',')
+        .map(|address| address.parse::<SocketAddr>().unwrap().into());
+    Watcher::open(Access::plain(servers.collect()))
+}
+
+fn record() -> ProduceOne {
+    ProduceOne {
+        topic: "t".into(),
+        value: Some(b"v".to_vec()),
+        settings: ProducerSettings {
+            idempotence: true,
+            ..Default::default()
+        },
+        ..Default::default()
+    }
+}
+
+fn lane(from: i64, cells: u32) -> Focus {
+    Focus {
+        lanes: vec![LaneFocus {
+            topic: "t".into(),
+            ranges: vec![(FIRST, Offset(from), cells)],
+        }],
+        ..Focus::default()
+    }
+}
+
+/// Waits until both sides say the same, and it is not nothing.
+fn agree<T: PartialEq>(
+    what: &str,
+    cluster: &Cluster,
+    watcher: &Watcher,
+    facts: impl Fn(&ClusterSnapshot) -> Option<T>,
+) {
+    watcher.until(what, |outside| {
+        facts(outside).is_some_and(|seen| Some(seen) == facts(&cluster.snapshot().unwrap()))
+    });
+}
+
+fn partitions(picture: &ClusterSnapshot) -> Option<impl PartialEq + use<>> {
+    let facts = |one: &PartitionSnapshot| {
+        (
+            one.leader,
+            one.isr.clone(),
+            [one.log_start, one.last_stable, one.high_watermark],
+            one.bytes,
+        )
+    };
+    Some(
+        picture
+            .topic("t")?
+            .partitions
+            .iter()
+            .map(facts)
+            .collect::<Vec<_>>(),
+    )
+}
+
+#[test]
+fn the_picture_equals_the_brokers_own_and_follows_a_kill() {
+    let cluster = Cluster::with_brokers(3).unwrap();
+    cluster.create_topic("t", 3).unwrap();
+    for n in 0..20 {
+        cluster.produce("t", n.to_string(), "v").unwrap();
+    }
+    let watcher = open(cluster.bootstrap());
+    let mut focus = lane(0, 100);
+    focus.record = Some(RecordFocus {
+        topic: "t".into(),
+        partition: FIRST,
+        offset: Offset(1),
+    });
+    focus.sight = Sight {
+        settings: true,
+        sizes: true,
+        quorum: true,
+        ..Sight::default()
+    };
+    watcher.0.set_focus(focus.clone());
+    cluster.link.set_focus(focus);
+    agree("partitions", &cluster, &watcher, partitions);
+    agree("cells", &cluster, &watcher, |picture| {
+        picture.lane("t", FIRST).cloned()
+    });
+    agree("controller", &cluster, &watcher, |picture| {
+        picture.controller
+    });
+    agree("topic settings", &cluster, &watcher, |picture| {
+        picture.topic("t")?.config("retention.ms").cloned()
+    });
+    agree("broker settings", &cluster, &watcher, |picture| {
+        picture.brokers[0]
+            .setting("num.partitions")
+            .map(String::from)
+    });
+    agree("record", &cluster, &watcher, |picture| {
+        match picture.record.as_deref()? {
+            RecordAnswer::Found(found) => {
+                Some((found.key.clone(), found.timestamp_ms, found.batch.crc))
+            }
+            RecordAnswer::Absent { .. } => None,
+        }
+    });
+
+    let leader = cluster.leader("t", 0).unwrap();
+    cluster.kill(leader).unwrap();
+    watcher.until("the broker is offline", |picture| {
+        !picture.broker(leader).unwrap().is_in_use()
+    });
+    agree("partitions after the kill", &cluster, &watcher, partitions);
+    cluster.restart(leader).unwrap();
+    watcher.until("all are in sync", |picture| {
+        picture.partitions().all(|one| one.isr.len() == 3)
+    });
+}
+
+#[test]
+fn lanes_know_how_transactions_end_beyond_them() {
+    use TransactionOutcome::*;
+    let cluster = Cluster::with_brokers(1).unwrap();
+    cluster.create_topic("t", 1).unwrap();
+    let write = |id: &str, end, log_end| {
+        let one = OneTransaction {
+            transactional_id: id.into(),
+            timeout_ms: 600_000,
+            records: vec![record(), record()],
+            end,
+        };
+        cluster
+            .run(Command::ProduceTransaction(Box::new(one)))
+            .unwrap();
+        cluster
+            .wait_until("it is written", |picture| {
+                picture.partition("t", FIRST).unwrap().high_watermark == Offset(log_end)
+            })
+            .unwrap();
+    };
+    write("commits", Some(EndTransaction::Commit), 3);
+    write("aborts", Some(EndTransaction::Abort), 6);
+    write("stays", None, 8);
+    let watcher = open(cluster.bootstrap());
+    let shows = |outcomes: &[TransactionOutcome]| {
+        watcher.until(&format!("{outcomes:?}"), |picture| {
+            picture.lane("t", FIRST).is_some_and(|lane| {
+                lane.transactions
+                    .iter()
+                    .map(|span| &span.outcome)
+                    .eq(outcomes)
+            })
+        })
+    };
+    for (cells, outcomes) in [
+        (2, &[Committed][..]),
+        (5, &[Committed, Aborted]),
+        (8, &[Committed, Aborted, Open]),
+    ] {
+        watcher.0.set_focus(lane(0, cells));
+        shows(outcomes);
+    }
+    agree("who holds readers back", &cluster, &watcher, |picture| {
+        let open = picture.partition("t", FIRST)?.open_transactions.first()?;
+        let known = picture.transaction("stays")?;
+        Some((
+            open.first,
+            open.producer_id,
+            known.producer_id,
+            known.state,
+            known.partitions.clone(),
+        ))
+    });
+    cluster
+        .run(Command::AbortTransaction {
+            transactional_id: "stays".into(),
+        })
+        .unwrap();
+    let picture = shows(&[Committed, Aborted, Aborted]);
+    assert_eq!(picture.partition("t", FIRST).unwrap().open_transactions, []);
+}
+
+#[test]
+fn nothing_is_written_unless_it_is_unlocked_and_locking_stops_producers() {
+    let cluster = Cluster::with_brokers(1).unwrap();
+    cluster.create_topic("t", 1).unwrap();
+    let watcher = open(cluster.bootstrap());
+    let refusal = |command| watcher.run(command).unwrap_err().name;
+    let delete = Command::DeleteTopic {
+        name: "t".into(),
+        now: false,
+    };
+    assert_eq!(refusal(Command::Produce(record())), "LOCKED");
+    assert_eq!(refusal(delete.clone()), "LOCKED");
+    assert_eq!(cluster.records("t").unwrap().len(), 0);
+    assert_eq!(watcher.0.abilities(), Abilities::NONE);
+
+    watcher.run(Command::Unlock { minutes: 30 }).unwrap();
+    assert!(watcher.0.abilities().produce);
+    assert_eq!(refusal(Command::PullPlug), "NOT_KLARS_CLUSTER");
+    let plan = ProducerPlan {
+        name: "p".into(),
+        topic: "t".into(),
+        key: None,
+        value: Some("{n}".into()),
+        headers: Vec::new(),
+        settings: record().settings,
+        rate: 20.0,
+        count: None,
+    };
+    watcher.run(Command::StartProducer(plan)).unwrap();
+    watcher.until("it writes", |picture| picture.producers[0].acked > 0);
+    watcher.run(Command::Unlock { minutes: 0 }).unwrap();
+    watcher.until("it has stopped", |picture| !picture.producers[0].running);
+    assert_eq!(refusal(delete.clone()), "LOCKED");
+
+    watcher
+        .run(Command::Browse(BrowseQuery {
+            topic: "t".into(),
+            limit: 1,
+            ..Default::default()
+        }))
+        .unwrap();
+    watcher.until("reading needs no unlocking", |picture| {
+        picture
+            .browse
+            .as_ref()
+            .is_some_and(|browse| !browse.rows.is_empty())
+    });
+    watcher.run(Command::Unlock { minutes: 30 }).unwrap();
+    assert_eq!(watcher.run(delete).unwrap().sentence, "Topic t is deleted.");
+    watcher.until("it is gone", |picture| picture.topic("t").is_none());
+}
+
+#[test]
+fn a_port_with_another_protocol_is_named() {
+    for (answer, expected) in [
+        (&b"HTTP/1.1 400 Bad Request\r\n\r\n"[..], "it speaks HTTP"),
+        (&[0x15, 3, 3, 0, 2, 2, 0x50], "it speaks TLS"),
+    ] {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let watcher = open(&listener.local_addr().unwrap().to_string());
+        std::thread::spawn(move || {
+            for mut stream in listener.incoming().flatten().take(10) {
+                let _ = stream
+                    .read(&mut [0; 256])
+                    .and_then(|_| stream.write_all(answer));
+            }
+        });
+        watcher.until(expected, |picture| {
+            matches!(&picture.remote.as_ref().unwrap().state, RemoteState::Connecting { trouble: Some(trouble), .. } if trouble.what.ends_with(expected))
+        });
+    }
+}
