@@ -175,6 +175,11 @@ const ROOMS: &[(&str, Rooms)] = &[
                     "views", "widgets",
                 ],
             ),
+            // Several clusters in one window, each with all of the others.
+            (
+                "clusters",
+                &["desktop", "dialogs", "input", "state", "theme", "widgets"],
+            ),
             (
                 "shell",
                 &[
@@ -416,6 +421,8 @@ const CRATE_ONLY_IN: &[(&str, &[&str])] = &[
     ("rustix", &["system"]),
     ("windows_sys", &["system"]),
     ("x11rb", &["system"]),
+    ("zbus", &["system"]),
+    ("rustls", &["access"]),
 ];
 
 /// What only `system` may name: one operating system's interfaces. Everybody else calls what `system` has for all.

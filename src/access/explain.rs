@@ -135,7 +135,7 @@ fn of_socket(dial: &Dial, error: &io::Error) -> Trouble {
         }
         Step::Tls if !dial.access.has_connected() => closed(
             "during the TLS handshake, as a port without TLS does",
-            set_protocol(false, has_login) + ", or use the port of a TLS listener",
+            use_tls_port(has_login),
         ),
         _ if tls.is_none() && !dial.access.has_connected() => closed(
             "without an answer. It may be starting, or expect TLS",
@@ -190,8 +190,7 @@ fn of_tls(dial: &Dial, error: &rustls::Error) -> Trouble {
         E::InvalidMessage(_) if dial.step == Step::Tls => lasting(
             "No TLS on this port",
             format!("{to} replied without TLS"),
-            set_protocol(false, dial.access.login.is_some())
-                + ", or use the port of a TLS listener",
+            use_tls_port(dial.access.login.is_some()),
         ),
         E::PeerIncompatible(_)
         | E::AlertReceived(Alert::HandshakeFailure | Alert::ProtocolVersion) => lasting(
@@ -278,12 +277,18 @@ fn about_address(dial: &Dial, advice: &str) -> String {
     }
 }
 
+/// Giving up TLS comes second: whoever can break a handshake should not get the password for it.
+fn use_tls_port(sasl: bool) -> String {
+    let without = set_protocol(false, sasl);
+    format!("Use the port of a TLS listener. {without} only if this cluster has no TLS")
+}
+
 fn set_protocol(tls: bool, sasl: bool) -> String {
     format!("Set security.protocol to {}", super::protocol(tls, sasl))
 }
 
 fn place(dial: &Dial) -> String {
-    quoted(&super::host_and_port(dial.to))
+    quoted(&dial.to.to_string())
 }
 
 fn quoted(text: &str) -> String {

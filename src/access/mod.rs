@@ -172,14 +172,6 @@ impl std::fmt::Debug for Access {
     }
 }
 
-/// An address as users write it.
-pub fn host_and_port(address: &Address) -> String {
-    match address.host.contains(':') {
-        true => format!("[{}]:{}", address.host, address.port),
-        false => format!("{}:{}", address.host, address.port),
-    }
-}
-
 fn protocol(tls: bool, sasl: bool) -> &'static str {
     PROTOCOLS[usize::from(tls) + 2 * usize::from(sasl)]
 }

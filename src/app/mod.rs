@@ -7,6 +7,7 @@
 //! done), one of the `views`, `shell` (the frame around them).
 
 pub mod actions;
+mod clusters;
 pub mod desktop;
 pub mod dialogs;
 pub mod format;
@@ -28,6 +29,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+pub use clusters::{Clusters, Described, Saved};
 pub use desktop::run::{RunError, WindowOptions, run};
 
 use self::desktop::other_klar::OtherKlars;

@@ -183,6 +183,8 @@ pub mod size {
     pub const DIALOG_WIDE: f32 = 760.0;
     /// A dialog with a file's columns: the smallest window has room for it.
     pub const DIALOG_TABLE: f32 = 896.0;
+    /// Width of the list of clusters and its forms.
+    pub const DIALOG_CLUSTERS: f32 = 620.0;
     /// The card that explains a term.
     pub const WORD: f32 = 320.0;
     /// Height a list inside a dialog may take.

@@ -44,8 +44,14 @@ struct Arguments {
     options: Options,
     /// Begin with this experiment, by its name or its number
     #[cfg(feature = "window")]
-    #[arg(long, value_name = "NAME", conflicts_with = "replay")]
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["replay", "connect", "config"])]
     lesson: Option<String>,
+    /// Open another cluster in the window, by its brokers' addresses or its saved name
+    #[arg(long, value_name = "HOST:PORT", conflicts_with = "replay")]
+    connect: Option<String>,
+    /// Open another cluster with this client.properties or kcat file, for TLS and SASL
+    #[arg(long, value_name = "FILE", conflicts_with = "replay")]
+    config: Option<PathBuf>,
     /// Show the last minutes of another klar, as its window saved them; starts no broker
     #[arg(long, value_name = "FILE", conflicts_with_all = ["data_dir", "ephemeral", "brokers", "port", "listen", "advertise", "durability", "settings", "start"])]
     replay: Option<PathBuf>,
@@ -92,6 +98,10 @@ const OTHER_VERBS: &[(&str, bool)] = &[
 ];
 
 impl Arguments {
+    fn opens_another(&self) -> bool {
+        self.connect.is_some() || self.config.is_some()
+    }
+
     /// The command line with the help of each verb cut to the options that are about it.
     fn told() -> Command {
         let mut command = Arguments::command();
@@ -115,6 +125,10 @@ impl Arguments {
         let arguments = Arguments::from_arg_matches(&matches)?;
         if arguments.replay.is_some() && arguments.verb.is_some() {
             let why = "--replay opens a window on a file, so no command goes with it";
+            return Err(Arguments::command().error(ErrorKind::ArgumentConflict, why));
+        }
+        if arguments.opens_another() && arguments.verb.is_some() {
+            let why = "--connect and --config open a window, so no command goes with them";
             return Err(Arguments::command().error(ErrorKind::ArgumentConflict, why));
         }
         let starts = matches!(arguments.verb, None | Some(Verb::Serve));
@@ -175,6 +189,10 @@ pub fn main() -> ExitCode {
 
 #[cfg(feature = "window")]
 fn open_window(arguments: &Arguments) -> ExitCode {
+    if arguments.opens_another() {
+        let (connect, config) = (arguments.connect.as_deref(), arguments.config.as_deref());
+        return window::connect(&arguments.options, connect, config);
+    }
     window::run(&arguments.options, arguments.lesson.as_deref())
 }
 
@@ -191,6 +209,10 @@ fn replay(_: &std::path::Path) -> ExitCode {
 
 #[cfg(not(feature = "window"))]
 fn open_window(arguments: &Arguments) -> ExitCode {
+    if arguments.opens_another() {
+        eprintln!("klar: this build has no window, which --connect and --config need.");
+        return ExitCode::FAILURE;
+    }
     eprintln!("klar: this build has no window, so it serves without one.");
     serve::run(&arguments.options)
 }

@@ -1,11 +1,13 @@
-//! `klar`: the cluster with its window, or without one where no window can open; and a window on a recording.
+//! `klar`: the cluster with its window, or without one where no window can open; a window on another cluster or a recording.
 
 use std::path::Path;
 use std::process::ExitCode;
 
 use super::options::Options;
 use super::serve;
-use crate::app::{self, RunError, WindowOptions};
+use crate::access::Profile;
+use crate::app::{self, RunError, Saved, WindowOptions};
+use crate::cluster::Cluster;
 use crate::source::live::LiveSource;
 use crate::source::recorded::RecordedSource;
 use crate::source::recording::Recording;
@@ -78,17 +80,11 @@ pub fn run(options: &Options, lesson: Option<&str>) -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    // A signal or `ctl stop` ends the program while this thread is inside the window's loop.
-    cluster.exit_when_stopped();
-    let source = LiveSource::new(cluster.link.clone());
-    // The window opens at once and shows how the start file gets on.
-    let apply = options.apply_start().ok().flatten();
     let options_of_window = WindowOptions {
-        awaited: apply.and_then(|command| cluster.link.send(command)),
         lesson,
         ..WindowOptions::for_this_user()
     };
-    match app::run(Box::new(source), options_of_window) {
+    match show(&cluster, options, options_of_window) {
         Ok(()) => cluster.link.stop("the window was closed"),
         // Nobody would know that it serves, nor how to stop it.
         Err(error) if lesson.is_some() || unread => {
@@ -106,4 +102,66 @@ pub fn run(options: &Options, lesson: Option<&str>) -> ExitCode {
         }
     }
     serve::finish(cluster)
+}
+
+/// Opens the window on another cluster, with klar's own beside it.
+pub fn connect(options: &Options, address: Option<&str>, config: Option<&Path>) -> ExitCode {
+    let unread = leave_own_console();
+    let profile = Profile {
+        connect: address.unwrap_or_default().to_owned(),
+        file: config.map(|file| std::path::absolute(file).unwrap_or_else(|_| file.to_owned())),
+        ..Profile::default()
+    };
+    show_another(options, profile).unwrap_or_else(|error| {
+        Complaints { unread }.say(&error);
+        ExitCode::FAILURE
+    })
+}
+
+fn show_another(options: &Options, profile: Profile) -> Result<ExitCode, String> {
+    let mut window = WindowOptions::for_this_user();
+    let other = Saved::beside(window.settings.as_deref()).meant_by(profile);
+    let access = match other.profile.access(&Default::default()) {
+        Ok(access) => Some(access),
+        // The window looks in the keyring, or asks.
+        Err(error) if error.wants.is_some() => None,
+        Err(error) => return Err(error.sentence),
+    };
+    if !app::desktop::run::has_display() {
+        let why = RunError::NoDisplay;
+        return Err(format!("{why}, and --connect and --config need a window."));
+    }
+    window.connect = Some((other, access));
+    let cluster = start_aside(options)?;
+    let shown = show(&cluster, options, window);
+    cluster.link.stop("the window was closed");
+    let code = serve::finish(cluster);
+    shown.map(|()| code).map_err(|error| error.to_string())
+}
+
+/// Starts klar's own cluster where it is in nobody's way. It takes any free ports, because 9092 may belong to a Kafka that
+/// is restarting, and a temporary directory if another klar has the usual one.
+fn start_aside(options: &Options) -> Result<Cluster, String> {
+    let mut options = options.clone();
+    options.port = options.port.or(Some(0));
+    match serve::start(&options, true) {
+        Err(why) if options.data_dir.is_none() && !options.ephemeral => {
+            options.ephemeral = true;
+            let cluster = serve::start(&options, true)?;
+            tracing::info!("this window's own cluster is temporary: {why}");
+            Ok(cluster)
+        }
+        started => started,
+    }
+}
+
+/// Returns when the window is closed.
+fn show(cluster: &Cluster, options: &Options, mut window: WindowOptions) -> Result<(), RunError> {
+    // A signal or `ctl stop` ends the program while this thread is inside the window's loop.
+    cluster.exit_when_stopped();
+    // The window opens at once and shows how the start file gets on.
+    let apply = options.apply_start().ok().flatten();
+    window.awaited = apply.and_then(|command| cluster.link.send(command));
+    let source = LiveSource::new(cluster.link.clone());
+    app::run(Box::new(source), window).inspect_err(|_| cluster.return_when_stopped())
 }

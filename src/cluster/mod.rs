@@ -174,6 +174,12 @@ impl Cluster {
         self.running.exit.store(true, Ordering::Release);
     }
 
+    /// Takes [`Cluster::exit_when_stopped`] back, so that the caller chooses the exit code.
+    #[cfg(feature = "window")]
+    pub(crate) fn return_when_stopped(&self) {
+        self.running.exit.store(false, Ordering::Release);
+    }
+
     /// From now on SIGTERM, SIGHUP and Ctrl-C stop the cluster cleanly; a second one ends the program at once. Without
     /// this, and until [`Cluster::wait`], signals do what they do to any program.
     pub fn stop_on_signals(&self) {

@@ -1,8 +1,10 @@
-//! What operating systems do differently: files, ports, signals, the console, the pointer, and the local socket of `klar ctl`.
+//! What operating systems do differently: files, ports, signals, the console, the pointer, the keyring, and the socket of `klar ctl`.
 //!
 //! `unix` and `windows` offer the same functions with the same promises, which are written down at the Unix ones; at the
 //! Windows ones stands what is different there. No other module names an operating system's interfaces.
 
+#[cfg(feature = "window")]
+mod keyring;
 #[cfg(unix)]
 mod unix;
 mod user_files;
@@ -28,6 +30,8 @@ pub use this::process::{
     without_console,
 };
 
+#[cfg(feature = "window")]
+pub use keyring::Keyring;
 pub use user_files::{NewFile, open_regular};
 
 /// The size of a volume, bytes.

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use klar::access::{Password, Passwords, Profile, Secret, addresses, host_and_port};
+use klar::access::{Password, Passwords, Profile, Secret, addresses};
 
 use crate::mock::{Mock, only};
 use crate::{KEYS, assert_like, outcome, read, read_bytes};
@@ -161,7 +161,7 @@ fn a_store_that_is_cut_short_is_not_blamed_on_the_password() {
 #[test]
 fn addresses_are_read_as_clients_write_them() {
     let found = addresses("a:1, SASL_SSL://b_c.d:2,,[::1]:3 e,[::2]").unwrap();
-    let found: Vec<_> = found.iter().map(host_and_port).collect();
+    let found: Vec<_> = found.iter().map(ToString::to_string).collect();
     assert_eq!(found, ["a:1", "b_c.d:2", "[::1]:3", "e:9092", "[::2]:9092"]);
     for wrong in [
         ",", "9092", ":1", "a:", "a:0", "a:65536", "a:1;b:2", "\"a:1\"",

@@ -8,6 +8,7 @@
 mod broker_page;
 mod cleaner;
 mod cluster;
+mod clusters;
 mod colour_blind;
 mod consumers;
 mod cost;

@@ -10,7 +10,7 @@ mod pkcs12;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::certificate::Certificate;
-use super::der::{Malformed, SEQUENCE};
+use super::der::{Der, Malformed, SEQUENCE};
 use super::properties;
 
 #[derive(Default)]
@@ -49,6 +49,9 @@ impl Store {
             [0xfe, 0xed, 0xfe, 0xed, ..] => jks::read(bytes, unlock, &mut store)?,
             [0xce, 0xce, 0xce, 0xce, ..] => return Err(StoreError::Unsupported("JCEKS")),
             [SEQUENCE, 0x80, ..] => return Err(StoreError::Unsupported("BER encoding")),
+            [SEQUENCE, 0x81..=0x84, ..] if Der(bytes).sequence().is_err() => {
+                return Err(StoreError::Malformed);
+            }
             _ if Certificate::parse(bytes).is_ok() => store.add_certificate(bytes)?,
             _ if pkcs12::is_one(bytes) => pkcs12::read(bytes, unlock, &mut store)?,
             _ if PrivateKeyDer::try_from(bytes).is_ok() => store.add_key(bytes.to_vec())?,
@@ -59,7 +62,7 @@ impl Store {
 
     fn add_certificate(&mut self, der: &[u8]) -> Result<(), Malformed> {
         // OpenSSL's trusted certificates have more behind the certificate.
-        let der = super::der::Der(der).whole(SEQUENCE)?;
+        let der = Der(der).whole(SEQUENCE)?;
         self.certificates.push(der.to_vec().into());
         Ok(())
     }

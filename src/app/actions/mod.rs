@@ -5,6 +5,7 @@
 //! was used last, and what breaks or deletes something needs a click or an arrow key in the view first ([`Hands`]).
 
 pub mod cluster;
+pub mod clusters;
 pub mod consumers;
 pub mod everywhere;
 pub mod faults;
@@ -67,6 +68,7 @@ pub const TABLE: &[Section] = &[
     of_every_view(moves::ACTIONS),
     of_every_view(start::ACTIONS),
     of_every_view(transfers::ACTIONS),
+    of_every_view(clusters::ACTIONS),
     of_every_view(following::ACTIONS),
     of_every_view(producers::ACTIONS),
     of_every_view(transactions::ACTIONS),

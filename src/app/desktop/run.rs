@@ -4,14 +4,15 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::app::App;
+use crate::access::Access;
 use crate::app::input::dropping;
 use crate::app::state::notices::Say;
 use crate::app::theme::{self, size};
+use crate::app::{App, Clusters, Described, Saved};
 use crate::inspect::CommandId;
 use crate::source::Source;
 use crate::source::recording::Recording;
-use crate::system::Pointer;
+use crate::system::{Keyring, Pointer};
 
 /// What a Debian-like system needs for the window, beyond a display.
 pub const SYSTEM_PACKAGES: &str = "libx11-6 libxcursor1 libxi6 libx11-xcb1 libxkbcommon-x11-0 libwayland-client0 libwayland-egl1 libegl1 libgl1 libgl1-mesa-dri";
@@ -27,6 +28,8 @@ pub struct WindowOptions {
     pub lesson: Option<usize>,
     /// What is shown instead of a cluster.
     pub recording: Option<Recording>,
+    /// Another cluster to show first, with its access unless a password is missing.
+    pub connect: Option<(Described, Option<Access>)>,
 }
 
 impl WindowOptions {
@@ -105,6 +108,7 @@ fn panic_message(panic: &(dyn std::any::Any + Send)) -> String {
 }
 
 fn open(source: Box<dyn Source>, options: WindowOptions) -> eframe::Result {
+    let saved = Saved::beside(options.settings.as_deref());
     let mut app = App::new(source, options.settings);
     match (options.awaited, options.recording) {
         (_, Some(recording)) => app.replay(recording),
@@ -132,10 +136,13 @@ fn open(source: Box<dyn Source>, options: WindowOptions) -> eframe::Result {
         native,
         Box::new(move |creation| {
             theme::install(&creation.egui_ctx);
-            app.wake(&creation.egui_ctx, pace(creation.gl.as_deref()));
-            app.set_window_size(size);
+            let mut clusters = Clusters::new(app, saved, Keyring::DESKTOP);
+            clusters.wake(&creation.egui_ctx, pace(creation.gl.as_deref()));
+            if let Some((cluster, access)) = options.connect {
+                clusters.begin_with(&creation.egui_ctx, cluster, access);
+            }
             Ok(Box::new(Native {
-                app,
+                clusters,
                 pointer: Pointer::default(),
             }))
         }),
@@ -175,7 +182,7 @@ fn icon() -> egui::IconData {
 
 /// What eframe drives.
 struct Native {
-    app: App,
+    clusters: Clusters,
     pointer: Pointer,
 }
 
@@ -187,9 +194,11 @@ impl eframe::App for Native {
         if let (Some(size), false) = (resized, whole) {
             // Points at the size the window opens with, however much it is enlarged.
             let size = size * ui.ctx().zoom_factor();
-            self.app.set_window_size(size.round().into());
+            self.clusters
+                .shown_mut()
+                .set_window_size(size.round().into());
         }
-        self.app.draw(ui);
+        self.clusters.draw(ui);
     }
 
     /// While another program drags files over the window, no event says where they are.
@@ -210,7 +219,7 @@ impl eframe::App for Native {
     }
 
     fn on_exit(&mut self, _gl: Option<&eframe::glow::Context>) {
-        self.app.close();
+        self.clusters.close();
     }
 }
 

@@ -49,7 +49,7 @@ impl ExportEvents {
         let mut enter = false;
         widgets::facts(ui, |facts| {
             facts.field("As", |ui| self.forms(ui));
-            facts.field("To", |ui| enter = self.place(ui, scene));
+            facts.field("To", |ui| enter = self.place(ui));
         });
         self.file.note(ui);
         self.writing.failure(ui);
@@ -86,9 +86,9 @@ impl ExportEvents {
     }
 
     /// The path; true when `Enter` ended the typing.
-    fn place(&mut self, ui: &mut Ui, scene: &Scene<'_>) -> bool {
+    fn place(&mut self, ui: &mut Ui) -> bool {
         let purpose = Purpose::Write("Export events");
-        let typed = self.file.draw(ui, scene, "File to write", purpose);
+        let typed = self.file.draw(ui, "File to write", purpose);
         if typed.changed {
             self.writing.forget_failure();
         }

@@ -78,7 +78,7 @@ impl ExportRecords {
             facts.field("As", |ui| self.kinds(ui, scene.now));
             facts.field("To", |ui| {
                 let purpose = Purpose::Write("Export records");
-                self.file.draw(ui, scene, "File to write", purpose);
+                self.file.draw(ui, "File to write", purpose);
             });
         });
         self.file.note(ui);

@@ -6,7 +6,6 @@ use std::task::Poll;
 use egui::{Key, Ui};
 
 use crate::app::desktop::pick_file::PickFile;
-use crate::app::scene::Scene;
 use crate::app::{format, widgets};
 use crate::ids::Time;
 
@@ -93,7 +92,7 @@ impl FileField {
     }
 
     /// The path and the way to the desktop's dialog.
-    pub fn draw(&mut self, ui: &mut Ui, scene: &Scene<'_>, name: &str, purpose: Purpose) -> Typed {
+    pub fn draw(&mut self, ui: &mut Ui, name: &str, purpose: Purpose) -> Typed {
         let mut typed = Typed::default();
         ui.horizontal(|ui| {
             let room = ui.available_width() - CHOOSE;
@@ -104,11 +103,11 @@ impl FileField {
             if widgets::button_if(ui, can, "Choose…", "It is open already").clicked() {
                 let proposal = self.file();
                 self.picking = Some(match purpose {
-                    Purpose::Read(title) => PickFile::to_read(scene.ctx, title, &proposal),
-                    Purpose::Write(title) => PickFile::to_write(scene.ctx, title, &proposal),
+                    Purpose::Read(title) => PickFile::to_read(ui.ctx(), title, &proposal),
+                    Purpose::Write(title) => PickFile::to_write(ui.ctx(), title, &proposal),
                 });
                 // Asked once, it opens; the answer wakes the window.
-                scene.ctx.request_repaint();
+                ui.ctx().request_repaint();
             }
         });
         typed

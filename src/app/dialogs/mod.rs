@@ -4,7 +4,7 @@ mod connect;
 mod create_topic;
 mod export_events;
 mod export_records;
-mod file_field;
+pub(super) mod file_field;
 mod group;
 mod import_records;
 mod moves;
@@ -67,6 +67,7 @@ impl Dialogs {
             return;
         };
         let width = match dialog {
+            Dialog::Clusters => return,
             Dialog::Shortcuts | Dialog::Connect | Dialog::TopicSettings(_) => size::DIALOG_WIDE,
             Dialog::ImportRecords(..) => size::DIALOG_TABLE,
             Dialog::Word(_) => size::WORD,
@@ -81,6 +82,7 @@ impl Dialogs {
             &mut top,
             |ui| match &dialog {
                 Dialog::Palette => self.palette.draw(ui, views, scene),
+                Dialog::Clusters => {}
                 Dialog::Shortcuts => shortcuts::draw(ui, views, scene),
                 Dialog::Connect => connect::draw(ui, scene),
                 Dialog::Word(term) => word::draw(ui, scene, term),
@@ -208,7 +210,7 @@ fn failure(ui: &mut Ui, scene: &Scene<'_>) {
 }
 
 /// A failure's name, what happened and what to do.
-fn show_failure(ui: &mut Ui, failure: &Failure) {
+pub(super) fn show_failure(ui: &mut Ui, failure: &Failure) {
     ui.add_space(space::S);
     let name = RichText::new(&failure.name).font(theme::heading());
     ui.add(Label::new(name.color(Theme::of(ui).bad)).wrap());
@@ -243,7 +245,7 @@ fn confirm(
 
 /// Whether and how a dialog is being closed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Closing {
+pub(super) enum Closing {
     Not,
     Escape,
     /// A click on the veil.
@@ -253,16 +255,26 @@ enum Closing {
 /// Where the upper edge of a dialog stands. It is in the middle of the window when it opens; what appears in it later
 /// moves nothing that stood there.
 #[derive(Debug, Clone, Copy, Default)]
-struct Top {
+pub(super) struct Top {
     y: f32,
     frames: u32,
+}
+
+impl Top {
+    /// For a dialog that does not begin in the middle.
+    pub(super) fn at(y: f32) -> Top {
+        Top {
+            y,
+            frames: SIZING_FRAMES,
+        }
+    }
 }
 
 /// Frames in which a dialog finds its size.
 const SIZING_FRAMES: u32 = 3;
 
 /// Draws a dialog over a veil.
-fn modal(
+pub(super) fn modal(
     ctx: &Context,
     dark: bool,
     dialog: &Dialog,

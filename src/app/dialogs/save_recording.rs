@@ -45,7 +45,7 @@ impl SaveRecording {
         );
         ui.add_space(space::XS);
         let purpose = Purpose::Write("Save the last minutes");
-        let typed = self.file.draw(ui, scene, "File to write", purpose);
+        let typed = self.file.draw(ui, "File to write", purpose);
         if typed.changed {
             self.writing.forget_failure();
         }

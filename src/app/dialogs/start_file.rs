@@ -56,7 +56,7 @@ impl StartFileDialogs {
         );
         ui.add_space(space::XS);
         let purpose = Purpose::Read("Open a start file");
-        let typed = self.file.draw(ui, scene, "Start file to open", purpose);
+        let typed = self.file.draw(ui, "Start file to open", purpose);
         self.file.note(ui);
         if self.buttons(ui, scene, "Open", typed.enter) {
             let from = StartFrom::File(self.file.absolute());
@@ -77,7 +77,7 @@ impl StartFileDialogs {
         widgets::facts(ui, |facts| {
             facts.field("To", |ui| {
                 let purpose = Purpose::Write("Save as start file");
-                let typed = self.file.draw(ui, scene, "Start file to write", purpose);
+                let typed = self.file.draw(ui, "Start file to write", purpose);
                 enter = typed.enter;
             });
             facts.field("Records", |ui| {

@@ -6,7 +6,7 @@ use super::followed;
 use crate::app::input::dropping::takes_files;
 use crate::app::query::replicas::state_word;
 use crate::app::scene::Scene;
-use crate::app::state::{Selection, ViewKey};
+use crate::app::state::{ClusterWish, Selection, ViewKey};
 use crate::app::theme::{self, Theme, size, space};
 use crate::app::views::View;
 use crate::app::{format, widgets};
@@ -31,6 +31,10 @@ pub fn draw(ui: &mut Ui, views: &[Box<dyn View>], scene: &mut Scene<'_>) {
             go_to(scene, view.key());
         }
     }
+    // With more clusters, their tabs have this link.
+    if scene.state.clusters.len() == 1 {
+        open_a_cluster(ui, scene);
+    }
     if scene.picture.brokers.len() > 1 {
         section(ui, "BROKERS");
         // Many brokers leave the topics their part.
@@ -44,6 +48,15 @@ pub fn draw(ui: &mut Ui, views: &[Box<dyn View>], scene: &mut Scene<'_>) {
     }
     section(ui, "TOPICS");
     topics(ui, scene);
+}
+
+fn open_a_cluster(ui: &mut Ui, scene: &mut Scene<'_>) {
+    ui.horizontal(|ui| {
+        ui.add_space(10.0);
+        if widgets::link(ui, "Open a cluster…").clicked() {
+            scene.state.cluster_wish = Some(ClusterWish::List);
+        }
+    });
 }
 
 fn section(ui: &mut Ui, name: &str) {

@@ -21,7 +21,7 @@ pub struct OpenCluster {
 /// What the user asks of the list of clusters. The window carries it out after the frame.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ClusterWish {
-    /// Shows the list.
+    /// Shows the list, or the empty form if klar's own cluster is the only one.
     List,
     /// Shows an empty *Open a cluster* dialog.
     New,

@@ -49,6 +49,8 @@ pub enum Dialog {
     Shortcuts,
     /// Bootstrap string and client snippets.
     Connect,
+    /// The list of clusters or one of its forms. The window draws it above this cluster's views.
+    Clusters,
     /// What this term of Kafka's means.
     Word(&'static str),
     /// A new topic's name, partitions and settings.

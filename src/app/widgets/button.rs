@@ -182,16 +182,38 @@ pub fn search_field(ui: &mut Ui, text: &mut String, name: &str, width: f32) -> R
 
 /// A field for one line of text with an accessible name.
 pub fn text_field(ui: &mut Ui, text: &mut String, name: &str, width: f32) -> Response {
-    ui.add(
-        TextEdit::singleline(text)
-            .char_limit(FIELD_CHARS)
-            .desired_width(width)
-            .min_size(vec2(0.0, size::CONTROL))
-            .align(egui::Align2::LEFT_CENTER)
-            .font(theme::mono())
-            .margin(Margin::symmetric(space::S as i8, space::XS as i8)),
-    )
-    .accessible_name(name)
+    ui.add(line_edit(text, width)).accessible_name(name)
+}
+
+/// The same over the whole width, with a hint while it is empty.
+pub fn hinted_field(ui: &mut Ui, text: &mut String, name: &str, hint: &str) -> Response {
+    ui.add(hinted_edit(ui, text, hint)).accessible_name(name)
+}
+
+/// A field that shows dots, also to screen readers, and cannot be copied from.
+pub fn password_field(ui: &mut Ui, text: &mut String, name: &str, hint: &str) -> Response {
+    let response = ui.add(hinted_edit(ui, text, hint).password(true));
+    // egui keeps the undo history by position, where an ordinary field may stand later.
+    if let Some(mut state) = TextEdit::load_state(ui.ctx(), response.id) {
+        state.clear_undoer();
+        state.store(ui.ctx(), response.id);
+    }
+    response.accessible_name(name)
+}
+
+fn hinted_edit<'a>(ui: &Ui, text: &'a mut String, hint: &str) -> TextEdit<'a> {
+    let hint = RichText::new(hint).color(Theme::of(ui).muted);
+    line_edit(text, ui.available_width()).hint_text(hint)
+}
+
+fn line_edit(text: &mut String, width: f32) -> TextEdit<'_> {
+    TextEdit::singleline(text)
+        .char_limit(FIELD_CHARS)
+        .desired_width(width)
+        .min_size(vec2(0.0, size::CONTROL))
+        .align(egui::Align2::LEFT_CENTER)
+        .font(theme::mono())
+        .margin(Margin::symmetric(space::S as i8, space::XS as i8))
 }
 
 /// A card: its own ground, a line around, round corners.

@@ -1,6 +1,8 @@
 //! Windows 10 and later.
 
 pub mod files;
+#[cfg(feature = "window")]
+pub mod keyring;
 pub mod local;
 #[cfg(feature = "window")]
 pub mod pointer;

@@ -133,7 +133,7 @@ impl ImportRecords {
         widgets::facts(ui, |facts| {
             facts.field("File", |ui| {
                 let purpose = Purpose::Read("Import records");
-                self.file.draw(ui, scene, "File to import", purpose);
+                self.file.draw(ui, "File to import", purpose);
             });
             facts.field("Topic", |ui| self.topic(ui, scene));
             facts.field("Read as", |ui| {

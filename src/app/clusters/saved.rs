@@ -1,0 +1,149 @@
+//! The saved clusters: `clusters.json` beside the window's settings. It holds no secret.
+//!
+//! Each change reads the file again, so two windows keep each other's clusters. A file that cannot be read is never
+//! overwritten.
+
+use std::io::{self, Read as _, Write as _};
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use crate::access::{Profile, addresses};
+use crate::inspect::Failure;
+use crate::system::{NewFile, open_regular};
+
+const VERSION: u32 = 1;
+const MAX_CLUSTERS: usize = 200;
+const MAX_BYTES: u64 = 4 * 1024 * 1024;
+
+/// A cluster as the user described it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Described {
+    pub name: String,
+    #[serde(default, rename = "production")]
+    pub marked: bool,
+    #[serde(flatten)]
+    pub profile: Profile,
+    /// The account under which the keyring has its passwords.
+    #[serde(default, rename = "keyring")]
+    pub account: Option<String>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Contents {
+    version: u32,
+    clusters: Vec<Described>,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Saved {
+    /// `None` keeps the list in memory.
+    path: Option<PathBuf>,
+    pub clusters: Vec<Described>,
+    /// Why the file could not be read.
+    pub unreadable: Option<Failure>,
+}
+
+impl Saved {
+    pub fn beside(settings: Option<&Path>) -> Saved {
+        let mut saved = Saved {
+            path: settings.map(|path| path.with_file_name("clusters.json")),
+            ..Saved::default()
+        };
+        saved.reload();
+        saved
+    }
+
+    pub fn reload(&mut self) {
+        let Some(path) = &self.path else { return };
+        let loaded = read(path).map(|clusters| self.clusters = clusters);
+        self.unreadable = loaded.err().map(|error| Failure {
+            name: "The saved clusters cannot be read".into(),
+            what: format!("{}: {error}", path.display()),
+            what_to_do: "Correct or remove that file. Until then, klar saves no cluster".into(),
+        });
+    }
+
+    pub fn named(&self, name: &str) -> Option<&Described> {
+        self.clusters.iter().find(|one| one.name == name)
+    }
+
+    /// The cluster that a command line means: a saved one by its name or profile, or else a new one without a name. A new
+    /// one is production if it shares an address or its file with a saved one that is.
+    pub fn meant_by(&self, profile: Profile) -> Described {
+        let by_name = self.named(&profile.connect);
+        let by_name = by_name.filter(|_| profile.file.is_none());
+        let same = self.clusters.iter().find(|one| one.profile == profile);
+        if let Some(saved) = by_name.or(same) {
+            return saved.clone();
+        }
+        let servers = |profile: &Profile| addresses(&profile.connect).unwrap_or_default();
+        let wanted = servers(&profile);
+        let overlaps = |other: &Profile| {
+            profile.file.is_some() && other.file == profile.file
+                || servers(other).iter().any(|one| wanted.contains(one))
+        };
+        let mut all = self.clusters.iter();
+        Described {
+            marked: all.any(|one| one.marked && overlaps(&one.profile)),
+            profile,
+            ..Described::default()
+        }
+    }
+
+    /// Removes the cluster of this name, and adds another one.
+    pub fn replace(&mut self, name: Option<&str>, by: Option<&Described>) -> Result<(), Failure> {
+        self.reload();
+        self.unreadable.clone().map_or(Ok(()), Err)?;
+        let failure = |what: String, what_to_do: &str| Failure {
+            name: "The list of clusters was not saved".into(),
+            what,
+            what_to_do: what_to_do.into(),
+        };
+        let mut clusters = self.clusters.clone();
+        clusters.retain(|one| Some(one.name.as_str()) != name);
+        if let Some(new) = by {
+            if clusters.iter().any(|one| one.name == new.name) {
+                let what = "Another window has saved a cluster of this name".into();
+                return Err(failure(what, "Choose another name"));
+            }
+            if clusters.len() >= MAX_CLUSTERS {
+                let what = format!("It is full with {MAX_CLUSTERS} clusters");
+                return Err(failure(what, "Forget one first"));
+            }
+            clusters.push(new.clone());
+        }
+        clusters.sort_by_key(|one| one.name.to_lowercase());
+        if let Some(path) = &self.path {
+            let written = write(path, clusters.clone());
+            written.map_err(|error| failure(format!("{}: {error}", path.display()), ""))?;
+        }
+        self.clusters = clusters;
+        Ok(())
+    }
+}
+
+fn read(path: &Path) -> io::Result<Vec<Described>> {
+    let file = match open_regular(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        opened => opened?,
+    };
+    let value: serde_json::Value =
+        serde_json::from_reader(io::BufReader::new(file.take(MAX_BYTES)))?;
+    match value["version"].as_u64() {
+        Some(version) if version != u64::from(VERSION) => Err(io::Error::other(format!(
+            "it has version {version}, and this klar reads version {VERSION}"
+        ))),
+        _ => Ok(Contents::deserialize(value)?.clusters),
+    }
+}
+
+fn write(path: &Path, clusters: Vec<Described>) -> io::Result<()> {
+    if let Some(dir) = path.parent() {
+        std::fs::create_dir_all(dir)?;
+    }
+    let version = VERSION;
+    let mut file = NewFile::create(path, true)?;
+    file.write_all(&serde_json::to_vec_pretty(&Contents { version, clusters })?)?;
+    file.finish()
+}
