@@ -25,10 +25,13 @@ mod groups;
 mod install;
 mod logins;
 mod records;
+mod remote;
 mod segments;
 mod snippets;
 mod soak;
 mod tools;
+#[path = "../cluster/remote/watcher.rs"]
+mod watcher;
 
 use broker::Broker;
 use driver::Driver;
