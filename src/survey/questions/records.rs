@@ -27,6 +27,8 @@ const FETCH_BYTES: i32 = 512 * 1024;
 const CELL_BYTES: i64 = 2 * 1024;
 /// Bytes asked of one partition at least: Kafka's default `batch.size`, twice.
 const PARTITION_BYTES: i64 = 32 * 1024;
+/// Where a batch names its format. Formats 0 and 1 are from before Kafka 0.11, and klar does not read them.
+const MAGIC_AT: usize = 16;
 /// Bytes unpacked from one answer, after which no further batch is begun.
 const UNPACKED_BYTES: usize = 32 * 1024 * 1024;
 
@@ -281,7 +283,7 @@ pub fn read_record(found: &mut Findings, reading: &mut Reading) -> Read {
         (0, Some(batch)) => record_in(&batch, &focus, partitions),
         // A broker that throttles answers without records.
         (0, None) if bytes.is_empty() => return Ok(()),
-        (0, None) => focus.absent("Its batch is damaged, or in a format from before Kafka 0.11."),
+        (0, None) => focus.absent("Its batch is damaged."),
         (code, _) if ErrorCode::answered(code).retriable() => return Ok(()),
         (code, _) => {
             let error = CallError::broker(code, None);
@@ -331,7 +333,14 @@ fn fetched(
         .into_iter()
         .filter(|topic| found.topics.contains_key(&topic.topic))
     {
-        for one in topic.partitions {
+        for mut one in topic.partitions {
+            let first = one
+                .records
+                .as_ref()
+                .and_then(|records| records.pieces().first());
+            if first.is_some_and(|bytes| matches!(bytes.get(MAGIC_AT), Some(0 | 1))) {
+                one.error_code = ErrorCode::UnsupportedForMessageFormat.code();
+            }
             if one.error_code == ErrorCode::OffsetOutOfRange.code() {
                 // Retention was faster than the last look at the log's start.
                 found.hurried.insert(Subject::Starts);
