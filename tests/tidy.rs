@@ -132,7 +132,7 @@ const ROOMS: &[(&str, Rooms)] = &[
             ("widgets", &["format", "query", "theme"]),
             // What a view is given, and what can be done with it.
             ("state", &["forms", "input", "query", "theme", "widgets"]),
-            ("scene", &["forms", "history", "state"]),
+            ("scene", &["format", "forms", "history", "query", "state"]),
             ("actions", &["input", "query", "scene", "state"]),
             // The picture of a moment of the past, with the rates of that time.
             ("past", &["history", "state"]),

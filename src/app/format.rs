@@ -325,6 +325,18 @@ pub fn text_or_hex(bytes: &[u8], limit: usize) -> String {
     }
 }
 
+/// A value as people read it, when that differs from the number.
+pub fn setting(name: &str, value: &str) -> Option<String> {
+    let number: u64 = value.parse().ok()?;
+    if name.ends_with(".ms") && number >= 1_000 && number < i64::MAX as u64 {
+        return Some(duration_ms(number));
+    }
+    if name.ends_with(".bytes") && number >= 1_024 {
+        return Some(bytes(number));
+    }
+    None
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

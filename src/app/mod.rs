@@ -231,7 +231,7 @@ impl App {
             abilities: past.map_or(self.source.abilities(), |past| past.source.abilities()),
             dark: ctx.theme() == egui::Theme::Dark,
             ctx: &ctx,
-            source: past.map_or(self.source.as_ref(), |past| &past.source),
+            source: scene::Gate::to(past.map_or(self.source.as_ref(), |past| &past.source)),
         };
         let order = self.views.iter().map(|view| view.key());
         actions::run_pressed(&ctx, order, &mut scene);
@@ -244,6 +244,7 @@ impl App {
         // The past has what was asked for then, and what is recorded meanwhile stays as it is.
         if past.is_none() && focus != self.sent_focus {
             self.source.set_focus(focus.clone());
+            self.history.follow(&focus.sight);
             self.sent_focus = focus;
         }
         self.settings.keep(&self.state.remembered);
@@ -281,7 +282,7 @@ impl App {
     /// Takes back what a lesson did, and writes remembered choices that are not written yet. Call when the window closes.
     pub fn close(&mut self) {
         let picture = self.source.latest();
-        if !self.runs {
+        if !self.runs || picture.remote.is_some() {
             // A recording has nothing that could be taken back.
         } else if picture.data_dir.is_some() {
             self.take_lesson_back(&picture.cluster_id);
@@ -312,6 +313,10 @@ impl App {
 
     /// Lets the lesson under way see the picture. Its commands are its own matter: no notice tells of them.
     fn see_lesson(&mut self, ctx: &egui::Context, wall: Time, picture: &Arc<ClusterSnapshot>) {
+        // Lessons send commands without asking, so they never run on a remote cluster.
+        if picture.remote.is_some() {
+            return;
+        }
         let is_held = self.state.lessons.nth().is_some() && steady::is_held(ctx);
         let source = &self.source;
         let mut send = |command| source.send(command);
@@ -331,7 +336,7 @@ impl App {
     fn choose_view(&mut self, picture: &ClusterSnapshot) {
         // What a lesson left is being removed.
         let has_traces = self.state.remembered.has_traces(&picture.cluster_id);
-        if picture.controller.is_none() || has_traces {
+        if picture.controller.is_none() || has_traces || picture.remote.is_some() {
             return;
         }
         let opened_with = self.opened_with.take();
@@ -416,7 +421,14 @@ impl App {
         // Nothing counts down while time stands still.
         let mut known = picture.transactions.iter();
         let ages = self.state.shows_transactions() && known.any(|one| one.state.is_under_way());
-        let counts = ages || !picture.deleting.is_empty() || query::replicas::counts_down(&picture);
+        let counts = ages
+            || !picture.deleting.is_empty()
+            || self
+                .history
+                .census()
+                .tallies()
+                .iter()
+                .any(|tally| tally.counts_down);
         let goes_on = self.runs && !picture.pace.paused;
         let settles = self.runs && self.history.is_settling(wall, &picture);
         if settles
@@ -429,7 +441,8 @@ impl App {
         }
         // Somebody looks: the timeline moves on, and what was 3 seconds ago is 4 seconds ago.
         let is_looked_at = ctx.input(|input| input.pointer.has_pointer());
-        if is_looked_at && goes_on {
+        // A remote cluster's lock counts down, and its rates fade between pictures.
+        if (is_looked_at || picture.remote.is_some()) && goes_on {
             ctx.request_repaint_after(Duration::from_millis(CLOCK_FRAME_MS));
         }
     }

@@ -1,7 +1,11 @@
 //! What a view is given to draw one frame: the picture, the shared state, and ways to ask for things.
 
+mod gate;
+mod remote;
+
 use std::sync::Arc;
 
+pub use self::gate::Gate;
 use super::forms::sent::Sent;
 use super::history::flights::Flights;
 use super::history::{History, Rates};
@@ -12,8 +16,8 @@ use crate::inspect::{
     ClusterSnapshot, Command, CommandId, ConnectionSnapshot, ConsumerSnapshot, Focus,
     ProducerSnapshot, TopicSnapshot,
 };
+use crate::source::Abilities;
 use crate::source::recording::Recording;
-use crate::source::{Abilities, Source};
 
 /// One frame's view of everything. Reading is free; commands and focus go through it.
 pub struct Scene<'a> {
@@ -38,7 +42,7 @@ pub struct Scene<'a> {
     /// The window is drawn in the dark theme.
     pub dark: bool,
     pub ctx: &'a egui::Context,
-    pub source: &'a dyn Source,
+    pub source: Gate<'a>,
 }
 
 /// The newest there is of a cluster, or of a recording.
@@ -111,6 +115,7 @@ impl Scene<'_> {
     fn refused(&mut self) {
         match self.present {
             Some(present) => self.notices.is_past(self.wall, present.runs),
+            None if self.is_asking() => {}
             None => self.notices.queue_is_full(),
         }
     }
@@ -124,7 +129,7 @@ impl Scene<'_> {
     fn queue(&mut self, command: Command) -> Option<CommandId> {
         let now = self.ctx.input(|input| input.time);
         let remembered = self.state.doubles.keep(&command);
-        let id = self.source.send(command)?;
+        let id = self.pass(command)?;
         self.state.doubles.sent(remembered, id, now);
         Some(id)
     }

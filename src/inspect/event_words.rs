@@ -310,6 +310,13 @@ impl EventKind {
             } => {
                 format!("{topic}-{partition} is damaged at offset {offset}: {cause}.")
             }
+            // A remote cluster may report only the state.
+            GroupChanged {
+                group,
+                to,
+                generation: ..0,
+                ..
+            } => format!("Group {group} is {to}."),
             GroupChanged {
                 group,
                 to,

@@ -159,6 +159,10 @@ impl Failover {
         broker: BrokerId,
         place: Option<Place<'_>>,
     ) -> Option<Failover> {
+        // Events of a remote cluster say when klar noticed a change, which times no failover.
+        if picture.remote.is_some() {
+            return None;
+        }
         let span = Span::newest(picture, broker)?;
         let told = Told {
             picture,

@@ -191,6 +191,7 @@ impl Fixture {
             made: Vec::new(),
             transfers: Vec::new(),
             transactions: Vec::new(),
+            remote: None,
         };
         if let Some(make) = &*self.inner.groups.borrow() {
             make(&mut picture);
@@ -250,7 +251,14 @@ impl Source for Fixture {
     }
 
     fn abilities(&self) -> Abilities {
-        Abilities::ALL
+        match &self.latest().remote {
+            Some(remote) => Abilities {
+                change_topics: remote.unlocked_until.is_some(),
+                produce: remote.unlocked_until.is_some(),
+                ..Abilities::NONE
+            },
+            None => Abilities::ALL,
+        }
     }
 
     fn on_news(&self, _wake: Box<dyn Fn() + Send + Sync>) {}

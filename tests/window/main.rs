@@ -35,6 +35,7 @@ mod pictures;
 mod presenter;
 mod raster;
 mod records;
+mod remote;
 mod rig;
 mod shell;
 mod speed;

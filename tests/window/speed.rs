@@ -12,6 +12,7 @@ use klar::inspect::RecordAnswer;
 use klar::source::Source;
 
 use crate::fixture::{Fixture, NOW_MS, made};
+use crate::remote;
 
 /// Frames measured, after those that fill caches.
 const FRAMES: usize = 300;
@@ -175,5 +176,15 @@ fn frame_cost_of_a_record_of_one_mebibyte_on_one_line() {
                 Offset(900),
             ));
         });
+    }
+}
+
+#[test]
+#[ignore = "prints figures, which are not tests: make frames runs it optimised"]
+fn frame_cost_of_a_remote_cluster_with_100_000_partitions() {
+    let fixture = remote::made_up::large(10_000);
+    for (page, show) in remote::PAGES {
+        let name = format!("remote, 36 brokers, 10,000 topics, 100,000 partitions, {page}");
+        measure(&name, &fixture, show);
     }
 }

@@ -6,7 +6,7 @@ use super::{Action, Keys};
 use crate::app::input::focus::is_on_tiles;
 use crate::app::query::fault_text;
 use crate::app::scene::Scene;
-use crate::app::state::{BrokerTab, Selection};
+use crate::app::state::{BrokerTab, ClusterTab, Selection};
 
 /// An action that shows a tab.
 macro_rules! tab {
@@ -15,7 +15,7 @@ macro_rules! tab {
             name: $name,
             group: "Cluster",
             keys: None,
-            can: |scene| scene.state.open_broker.is_some(),
+            can: |scene| has_tab(scene, $tab),
             run: |scene| scene.state.broker_tab = $tab,
         }
     };
@@ -84,6 +84,13 @@ pub const ACTIONS: &[Action] = &[
     tab!("Settings tab", BrokerTab::Settings),
     tab!("Connections tab", BrokerTab::Connections),
     tab!("Files tab", BrokerTab::Files),
+    Action {
+        name: "Log directories tab",
+        group: "Cluster",
+        keys: None,
+        can: |scene| scene.is_remote() && scene.state.open_broker.is_some(),
+        run: |scene| scene.state.broker_tab = BrokerTab::Files,
+    },
 ];
 
 /// The card of a fault is in sight.
@@ -100,10 +107,17 @@ pub fn copy_fault(scene: &mut Scene<'_>) {
 
 /// The picture of all brokers is in sight, and there are some.
 fn shows_all(scene: &Scene<'_>) -> bool {
-    scene.state.open_broker.is_none() && !scene.picture.brokers.is_empty()
+    // A remote cluster's tables take the keys themselves.
+    let is_map = !scene.is_remote() || scene.state.cluster_tab == Some(ClusterTab::Map);
+    is_map && scene.state.open_broker.is_none() && !scene.picture.brokers.is_empty()
 }
 
 /// The arrow keys go from broker to broker, unless they go from tile to tile.
 fn steps_brokers(scene: &Scene<'_>) -> bool {
     shows_all(scene) && !is_on_tiles(scene.ctx, scene.picture)
+}
+
+fn has_tab(scene: &Scene<'_>, tab: BrokerTab) -> bool {
+    let is_there = !scene.is_remote() || matches!(tab, BrokerTab::Replicas | BrokerTab::Settings);
+    scene.state.open_broker.is_some() && is_there
 }

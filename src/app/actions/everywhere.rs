@@ -71,14 +71,14 @@ pub const ACTIONS: &[Action] = &[
         name: "Reduce motion: wires light up",
         group: "Window",
         keys: None,
-        can: |scene| !scene.state.remembered.reduce_motion,
+        can: |scene| !scene.state.remembered.reduce_motion && !scene.is_remote(),
         run: |scene| scene.state.remembered.reduce_motion = true,
     },
     Action {
         name: "Show requests fly",
         group: "Window",
         keys: None,
-        can: |scene| scene.state.remembered.reduce_motion,
+        can: |scene| scene.state.remembered.reduce_motion && !scene.is_remote(),
         run: |scene| scene.state.remembered.reduce_motion = false,
     },
     Action {
@@ -189,7 +189,7 @@ pub const ACTIONS: &[Action] = &[
         name: "Connect a client",
         group: "Clients",
         keys: Some(Keys::shift(Key::B)),
-        can: |scene| !scene.is_recording(),
+        can: |scene| scene.has_snippets(),
         run: |scene| scene.state.dialog = Some(Dialog::Connect),
     },
     Action {

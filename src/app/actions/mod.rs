@@ -19,6 +19,7 @@ pub mod pace;
 pub mod past;
 pub mod presenter;
 pub mod producers;
+pub mod remote;
 pub mod start;
 pub mod timeline;
 pub mod topics;
@@ -66,6 +67,7 @@ pub const TABLE: &[Section] = &[
     of_every_view(faults::ACTIONS),
     of_every_view(pace::ACTIONS),
     of_every_view(moves::ACTIONS),
+    of_every_view(remote::ACTIONS),
     of_every_view(start::ACTIONS),
     of_every_view(transfers::ACTIONS),
     of_every_view(clusters::ACTIONS),

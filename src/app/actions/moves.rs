@@ -28,7 +28,7 @@ fn selected<'a>(scene: &'a Scene<'_>) -> Option<(&'a str, &'a PartitionSnapshot)
     let selection = &scene.state.selection;
     let (topic, index) = (selection.topic()?, selection.partition()?);
     let partition = scene.picture.partition(topic, index)?;
-    scene.abilities.break_things.then_some((topic, partition))
+    scene.can_move().then_some((topic, partition))
 }
 
 /// Opens the dialog that moves the replicas of the selected partition.

@@ -26,7 +26,7 @@ fn ask(scene: &mut Scene<'_>, start: &'static StartScene, command: Command) {
 
 /// What is watched can be filled with scenes.
 pub fn takes_scenes(scene: &Scene<'_>) -> bool {
-    scene.abilities.change_topics && scene.abilities.produce
+    scene.abilities.change_topics && scene.abilities.produce && !scene.is_remote()
 }
 
 /// No scene is being filled in or removed.
@@ -77,14 +77,14 @@ pub const ACTIONS: &[Action] = &[
         name: "Open a start file",
         group: "Cluster",
         keys: Some(Keys::command(Key::O)),
-        can: |scene| scene.abilities.change_topics,
+        can: takes_scenes,
         run: |scene| scene.state.dialog = Some(Dialog::OpenStartFile),
     },
     Action {
         name: "Save as start file",
         group: "Cluster",
         keys: None,
-        can: |scene| scene.abilities.change_topics,
+        can: takes_scenes,
         run: |scene| scene.state.dialog = Some(Dialog::SaveStartFile),
     },
 ];

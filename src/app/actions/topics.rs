@@ -100,10 +100,17 @@ pub const ACTIONS: &[Action] = &[
         run: |scene| show_tab(scene, TopicTab::Transactions),
     },
     Action {
+        name: "Partitions tab",
+        group: GROUP,
+        keys: None,
+        can: |scene| shows_topic(scene) && scene.is_remote(),
+        run: |scene| show_tab(scene, TopicTab::Segments),
+    },
+    Action {
         name: "Segments tab",
         group: GROUP,
         keys: None,
-        can: shows_topic,
+        can: |scene| shows_topic(scene) && !scene.is_remote(),
         run: |scene| show_tab(scene, TopicTab::Segments),
     },
     Action {
@@ -117,10 +124,12 @@ pub const ACTIONS: &[Action] = &[
 
 /// The list of topics, of records or of segments is in sight.
 fn shows_rows(scene: &Scene<'_>) -> bool {
-    matches!(
-        scene.state.tab(),
-        None | Some(TopicTab::Records | TopicTab::Segments)
-    )
+    match scene.state.tab() {
+        None | Some(TopicTab::Records) => true,
+        // The table of partitions takes the keys itself.
+        Some(TopicTab::Segments) => !scene.is_remote(),
+        _ => false,
+    }
 }
 
 fn shows_topic(scene: &Scene<'_>) -> bool {

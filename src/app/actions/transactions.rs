@@ -3,7 +3,7 @@
 use egui::Key;
 
 use super::{Action, Keys, keyed};
-use crate::app::query::transactions::{Open, open};
+use crate::app::query::transactions::Open;
 use crate::app::scene::Scene;
 use crate::app::state::{BrowseStart, Dialog, Selection, TopicTab};
 use crate::ids::{Offset, PartitionIndex};
@@ -39,7 +39,7 @@ fn selected<T>(scene: &Scene<'_>, take: impl FnOnce(&Open<'_>) -> T) -> Option<T
     if !scene.state.selection.is_transaction() {
         return None;
     }
-    let all = open(scene.picture, scene.now);
+    let all = scene.open_transactions();
     let is_it = |one: &&Open<'_>| match &scene.state.selection {
         Selection::Stray(producer) => one.is_stray() && one.producer_id == *producer,
         Selection::Transaction(id) => !one.is_stray() && one.name() == *id,
@@ -50,7 +50,12 @@ fn selected<T>(scene: &Scene<'_>, take: impl FnOnce(&Open<'_>) -> T) -> Option<T
 
 /// Whether the selected transaction is open and can be aborted.
 pub fn can_abort(scene: &Scene<'_>) -> bool {
-    scene.abilities.produce && selected(scene, |one| one.can_abort()) == Some(true)
+    scene.abilities.produce && is_abortable(scene)
+}
+
+/// Whether the selected transaction's state allows an abort.
+pub fn is_abortable(scene: &Scene<'_>) -> bool {
+    selected(scene, |one| one.can_abort()) == Some(true)
 }
 
 /// Opens the dialog that asks before the selected transaction is aborted.

@@ -71,6 +71,7 @@ pub fn cannot_import(scene: &Scene<'_>) -> Option<&'static str> {
         }
         Some(_) => Some("Nothing can be written to a recording."),
         None if scene.state.presenting.is_on => Some("End the presentation first: F5."),
+        None if scene.locked().is_some() => scene.locked(),
         None if !scene.abilities.produce => Some("Nothing can be written to this cluster."),
         None => None,
     }
@@ -82,7 +83,8 @@ pub fn can_import(scene: &Scene<'_>) -> bool {
 
 /// An export reads the logs of running brokers, and its dialog is nothing for an audience.
 pub fn can_export(scene: &Scene<'_>) -> bool {
-    can_import(scene)
+    // An export only reads.
+    scene.locked().is_some() && !scene.state.presenting.is_on || can_import(scene)
 }
 
 /// The topic that is open or selected.

@@ -2,6 +2,7 @@
 
 mod connect;
 mod create_topic;
+mod destroy;
 mod export_events;
 mod export_records;
 pub(super) mod file_field;
@@ -16,6 +17,7 @@ mod shortcuts;
 mod start_file;
 mod topic;
 mod transaction;
+mod unlock;
 mod word;
 mod writing;
 
@@ -42,6 +44,7 @@ pub struct Dialogs {
     palette: palette::Palette,
     create: create_topic::CreateTopic,
     topic: topic::TopicDialogs,
+    destroy: destroy::Destroy,
     moves: moves::MoveDialogs,
     import_records: import_records::ImportRecords,
     export_records: export_records::ExportRecords,
@@ -54,6 +57,7 @@ impl Dialogs {
     /// Draws the open dialog, if any.
     pub fn draw(&mut self, ctx: &Context, views: &[Box<dyn View>], scene: &mut Scene<'_>) {
         self.conclude(scene);
+        destroy::take_over(scene);
         self.export_records.see(scene);
         self.export.see(scene);
         self.recording.see(scene);
@@ -70,6 +74,7 @@ impl Dialogs {
             Dialog::Clusters => return,
             Dialog::Shortcuts | Dialog::Connect | Dialog::TopicSettings(_) => size::DIALOG_WIDE,
             Dialog::ImportRecords(..) => size::DIALOG_TABLE,
+            Dialog::Destroy(_) => size::DIALOG_WIDE,
             Dialog::Word(_) => size::WORD,
             _ => size::DIALOG,
         };
@@ -103,6 +108,8 @@ impl Dialogs {
                 Dialog::OpenStartFile => self.start_file.open(ui, scene),
                 Dialog::SaveStartFile => self.start_file.save(ui, scene),
                 Dialog::PullPlug => plug::draw(ui, scene),
+                Dialog::Destroy(_) => self.destroy.draw(ui, scene),
+                Dialog::Unlock => unlock::draw(ui, scene),
                 Dialog::RemoveBroker(broker) => remove_broker::draw(ui, scene, *broker),
                 Dialog::DeleteGroup(name) => group::delete(ui, scene, name),
                 Dialog::AbortTransaction(id) => transaction::abort(ui, scene, id),
@@ -160,6 +167,7 @@ impl Dialogs {
         }
         self.top = Top::default();
         self.palette.reset();
+        self.destroy = destroy::Destroy::default();
         self.topic = topic::TopicDialogs::default();
         self.moves = moves::MoveDialogs::default();
         self.create.take_keyboard();
@@ -183,6 +191,7 @@ impl Dialogs {
     /// Something was typed that closing the dialog would lose.
     fn holds_input(&self, dialog: &Dialog) -> bool {
         match dialog {
+            Dialog::Destroy(_) => true,
             Dialog::CreateTopic => self.create.holds_input(),
             Dialog::TopicSettings(_) => self.topic.holds_input(),
             Dialog::Reassign(..) => self.moves.holds_input(),

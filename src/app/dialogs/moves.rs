@@ -8,11 +8,15 @@ use crate::app::actions::moves::begin;
 use crate::app::query::faults;
 use crate::app::query::moves::{self, Preview, Progress};
 use crate::app::query::replicas::ReplicaRole;
+use crate::app::query::reported;
 use crate::app::scene::Scene;
 use crate::app::theme::{self, Theme, size, space};
-use crate::app::{format, widgets};
+use crate::app::widgets;
 use crate::ids::{BrokerId, PartitionIndex};
 use crate::inspect::{BrokerSnapshot, ClusterSnapshot, PartitionSnapshot};
+
+/// More brokers scroll.
+const BROKERS_SHOWN: usize = 10;
 
 /// What is chosen in these dialogs.
 #[derive(Default)]
@@ -49,10 +53,20 @@ impl MoveDialogs {
         }
         let mut then = self.chosen.clone().unwrap_or_else(|| proposed.to_vec());
         ui.add_space(space::XS);
-        for broker in &picture.brokers {
-            if holder(ui, &picture, partition, broker, &mut then) {
-                self.chosen = Some(then.clone());
+        let mut holders = |ui: &mut Ui| {
+            for broker in &picture.brokers {
+                if holder(ui, &picture, partition, broker, &mut then) {
+                    self.chosen = Some(then.clone());
+                }
             }
+        };
+        if picture.brokers.len() > BROKERS_SHOWN {
+            egui::ScrollArea::vertical()
+                .max_height(size::MENU)
+                .min_scrolled_height(size::MENU)
+                .show(ui, holders);
+        } else {
+            holders(ui);
         }
         widgets::divider(ui);
         let preview = Preview::of(topic, partition, &then);
@@ -145,7 +159,7 @@ fn held(partition: &PartitionSnapshot, id: BrokerId) -> String {
         _ => format!(
             "{}, log end {}",
             role.word(),
-            format::signed(replica.log_end.0)
+            reported::or_dash(reported::log_end(partition, replica.log_end))
         ),
     }
 }

@@ -186,7 +186,7 @@ impl Palette {
         let shown_views = views
             .iter()
             .zip(VIEW_KEYS)
-            .map(|(view, key)| Entry::View(view.key(), view.name(), key));
+            .map(|(view, key)| Entry::View(view.key(), view.name_in(scene), key));
         let brokers = scene.picture.brokers.iter();
         let brokers = brokers.flat_map(|b| [Entry::Broker(b.id), Entry::BrokerPage(b.id)]);
         let lessons = (0..ALL.len()).filter(|_| takes_scenes(scene));

@@ -61,7 +61,7 @@ fn groups(
         add(
             "Views",
             key.symbol_or_name().to_owned(),
-            view.name().to_owned(),
+            view.name_in(scene).to_owned(),
         );
     }
     // Where the view's own actions move through its list, they are named above.

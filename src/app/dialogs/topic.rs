@@ -5,10 +5,11 @@ use egui::{DragValue, Label, RichText, ScrollArea, Ui};
 use super::{MAX_PARTITIONS, confirm, failure, is_waiting};
 use crate::app::forms::topic_settings::TopicSettingsForm;
 use crate::app::query::cleaning::{least_dirty, percent};
+use crate::app::query::reported;
 use crate::app::scene::Scene;
 use crate::app::theme::{self, Theme, size, space};
 use crate::app::{format, widgets};
-use crate::inspect::{Command, ConfigValue, TopicSnapshot};
+use crate::inspect::{Command, ConfigValue, Fact, TopicSnapshot};
 
 /// What is typed in these dialogs.
 #[derive(Default)]
@@ -61,6 +62,9 @@ impl TopicDialogs {
             return;
         };
         widgets::title(ui, &format!("Settings of {name}"));
+        if scene.is_remote() && topic.configs.is_empty() {
+            widgets::paragraph(ui, &reported::missing(scene.picture, Fact::TopicSettings));
+        }
         let width = ui.available_width();
         widgets::search_field(ui, &mut self.filter, "Filter settings", width);
         // Of one height however few settings match: a dialog that shrinks puts a click beside itself.
@@ -199,6 +203,7 @@ pub fn compact_now(ui: &mut Ui, scene: &mut Scene<'_>, name: &str) {
 }
 
 fn found(ui: &mut Ui, scene: &mut Scene<'_>, name: &str) -> Option<std::sync::Arc<TopicSnapshot>> {
+    scene.sight_topic(name);
     let topic = scene.topic(name);
     if topic.is_none() {
         let theme = Theme::of(ui);

@@ -3,7 +3,7 @@
 use egui::Ui;
 
 use super::confirm;
-use crate::app::query::transactions::{Open, open};
+use crate::app::query::transactions::Open;
 use crate::app::scene::Scene;
 use crate::app::widgets;
 use crate::ids::ProducerId;
@@ -11,8 +11,7 @@ use crate::inspect::Command;
 
 /// Asks before the transaction of a transactional id is aborted.
 pub fn abort(ui: &mut Ui, scene: &mut Scene<'_>, id: &str) {
-    let picture = scene.picture.clone();
-    let all = open(&picture, scene.now);
+    let all = scene.open_transactions();
     let is_it = |one: &&Open<'_>| !one.is_stray() && one.can_abort() && one.name() == id;
     let found = all.iter().find(is_it);
     let Some(open) = found else {
@@ -40,8 +39,7 @@ pub fn abort(ui: &mut Ui, scene: &mut Scene<'_>, id: &str) {
 
 /// Asks before what a producer left open is aborted in every partition.
 pub fn abort_stray(ui: &mut Ui, scene: &mut Scene<'_>, producer: ProducerId) {
-    let picture = scene.picture.clone();
-    let all = open(&picture, scene.now);
+    let all = scene.open_transactions();
     let is_it = |one: &&Open<'_>| one.is_stray() && one.can_abort() && one.producer_id == producer;
     let found = all.iter().find(is_it);
     let Some(open) = found else {

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use crate::app::query::groups::{Reads, each_committed};
+use crate::app::query::reported;
 use crate::ids::{PartitionIndex, Time};
 use crate::inspect::{ClusterSnapshot, EventKind, GroupSnapshot};
 
@@ -125,6 +126,8 @@ struct Kept {
 /// What is remembered of all groups.
 #[derive(Debug, Default)]
 pub struct GroupHistory {
+    /// The remote groups in view; `None` for the past, where it is not known.
+    pub(super) in_view: Option<Vec<String>>,
     kept: BTreeMap<String, Kept>,
     /// Partitions with a series.
     series: usize,
@@ -159,6 +162,9 @@ impl GroupHistory {
 
     /// Takes a sample of a group if it is due.
     fn look(&mut self, now: Time, picture: &ClusterSnapshot, group: &GroupSnapshot) -> bool {
+        if !self.is_polled(picture, group) {
+            return false;
+        }
         if !self.kept.contains_key(&group.group) && self.kept.len() >= GROUPS_KEPT {
             return false;
         }
@@ -200,13 +206,28 @@ impl GroupHistory {
                 series.push(sample, limit);
             }
         });
-        kept.total.push(sum, limit);
+        if reported::has_lag(picture, group) {
+            kept.total.push(sum, limit);
+        }
         let owned = owned(group);
         if kept.owned != owned {
             kept.owned = owned;
             kept.take_owners(now, group);
         }
         true
+    }
+
+    /// Whether the picture has fresh offsets of a group.
+    fn is_polled(&self, picture: &ClusterSnapshot, group: &GroupSnapshot) -> bool {
+        let is_in_view = || {
+            self.in_view
+                .as_ref()
+                .is_none_or(|names| names.contains(&group.group))
+        };
+        picture.remote.is_none()
+            || reported::is_current(picture)
+                && reported::is_described(picture, group)
+                && is_in_view()
     }
 
     /// What was remembered at a moment at which the newest event had this number.
@@ -216,6 +237,7 @@ impl GroupHistory {
         GroupHistory {
             kept: kept.collect(),
             series: self.series,
+            in_view: None,
             next: 0,
             told: event,
         }

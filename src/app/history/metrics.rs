@@ -144,7 +144,7 @@ impl Compared<'_> {
             name,
             about,
             was: self.then().as_ref().map(of),
-            now: of(&Health::of(self.picture)),
+            now: of(&Health::of(self.picture, self.history.census())),
             sign,
             took_us: None,
         }

@@ -9,15 +9,17 @@ use std::sync::Arc;
 
 pub use groups::{GroupHistory, Owned, Rebalance, Sample, Trend};
 
-use super::query::internal;
-use super::query::replicas::Ills;
+use crate::app::query::census::Census;
+use crate::app::query::reported;
 use crate::ids::{BrokerId, ConnectionId, Time, TopicId};
 use crate::inspect::{
-    ClusterSnapshot, ConnectionSnapshot, ConsumerSnapshot, ProducerSnapshot, TopicSnapshot, Totals,
+    ClusterSnapshot, ConnectionSnapshot, ConsumerSnapshot, ProducerSnapshot, Sight, TopicSnapshot,
+    Totals,
 };
 
 pub mod flights;
 mod groups;
+mod growth;
 pub mod metrics;
 
 /// Microseconds between two kept pictures.
@@ -55,8 +57,8 @@ pub struct Health {
 }
 
 impl Health {
-    pub fn of(picture: &ClusterSnapshot) -> Health {
-        let ills = Ills::of(internal::partitions(picture, false));
+    pub fn of(picture: &ClusterSnapshot, census: &Census) -> Health {
+        let ills = census.ailing.users;
         let brokers = picture
             .brokers
             .iter()
@@ -121,8 +123,10 @@ pub struct History {
     /// Whenever it changed, from the moment of the picture that showed it.
     health: VecDeque<(Time, Health)>,
     groups: GroupHistory,
-    /// The newest picture whose health was looked at.
-    looked: Option<Arc<ClusterSnapshot>>,
+    census: Census,
+    growth: growth::Growth,
+    /// The remote topics in view; `None` for the past, where it is not known.
+    in_view: Option<Vec<String>>,
 }
 
 /// What the curve goes on from.
@@ -142,7 +146,11 @@ impl History {
             Some(last) => wall.since_us(last.wall) >= PICTURE_EVERY_US,
         };
         if due {
-            let topics = picture.topics.iter();
+            // Remote topics have no counters.
+            let topics = picture
+                .topics
+                .iter()
+                .take_while(|_| picture.remote.is_none());
             self.pictures.push_back(Counters {
                 wall,
                 totals: picture.totals,
@@ -159,13 +167,41 @@ impl History {
                 self.pictures.pop_front();
             }
         }
-        self.extend_curve(now, wall, picture.totals);
-        self.groups.see(now, picture);
-        let looked = self.looked.as_ref();
-        if looked.is_none_or(|looked| !Arc::ptr_eq(looked, picture)) {
-            self.looked = Some(Arc::clone(picture));
-            self.keep_health(picture.time, Health::of(picture));
+        if picture.remote.is_none() {
+            self.extend_curve(now, wall, picture.totals);
         }
+        self.groups.see(now, picture);
+        let is_new = self.census.see(picture);
+        if is_new {
+            self.keep_health(picture.time, Health::of(picture, &self.census));
+        }
+        if picture.remote.is_some() && (is_new || due) {
+            let is_polled = |topic: &&Arc<TopicSnapshot>| {
+                reported::is_current(picture)
+                    && self
+                        .in_view
+                        .as_ref()
+                        .is_none_or(|names| names.contains(&topic.name))
+            };
+            let known = self.census.topics_with(|tally| tally.has_offsets);
+            self.growth.see(wall, known.filter(is_polled));
+        }
+    }
+
+    /// Follows only these rows of a remote cluster. The others keep stale numbers, which must not count as samples.
+    pub fn follow(&mut self, sight: &Sight) {
+        self.in_view = Some(sight.topics.clone());
+        self.groups.in_view = Some(sight.groups.clone());
+    }
+
+    /// Sums over all partitions of the newest picture.
+    pub fn census(&self) -> &Census {
+        &self.census
+    }
+
+    /// Records a second written to a remote topic; `None` until measured.
+    pub fn inferred_rate(&self, wall: Time, topic: &TopicSnapshot) -> Option<f64> {
+        self.growth.rate(wall, &topic.name)
     }
 
     /// What was remembered at a moment at which the newest event had this number. Rates begin anew.
@@ -259,6 +295,9 @@ impl History {
 
     /// Records and bytes written to one topic over about the last second, a second.
     pub fn topic_rate(&self, wall: Time, topic: &TopicSnapshot) -> (f64, f64) {
+        if let Some(records) = self.inferred_rate(wall, topic) {
+            return (records, 0.0);
+        }
         let before = self.reference(wall);
         let Some((then, was)) = before.and_then(|b| Some((b.wall, b.topics.get(&topic.id)?)))
         else {

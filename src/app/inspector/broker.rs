@@ -18,6 +18,11 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, id: BrokerId) {
     let name = format!("Broker {id}");
     let picture = scene.picture.clone();
     let Some(broker) = picture.broker(id) else {
+        let mut nodes = picture.quorum.iter().flat_map(|quorum| &quorum.replicas);
+        if scene.is_remote() && nodes.any(|node| node.broker == id) {
+            let sentence = "This node takes part in the metadata quorum. The cluster does not list it as a broker.";
+            return gone(ui, &format!("Node {id}"), "node", sentence);
+        }
         gone(
             ui,
             &name,
@@ -30,6 +35,9 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, id: BrokerId) {
     let theme = Theme::of(ui);
     let (state, color) = state(&broker.state, theme);
     steady::height(ui, &name, |ui| {
+        if scene.is_remote() {
+            return super::remote::broker(ui, scene, broker);
+        }
         widgets::facts(ui, |facts| {
             facts.coloured("State", state, color);
             if let BrokerState::Crashed { message } = &broker.state {
@@ -56,7 +64,7 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, id: BrokerId) {
         (of_broker && event.about() == Some(id)) || event.kind.moves().contains(&id)
     });
     // Its page has all of that.
-    if !is_open {
+    if !is_open && !scene.is_remote() {
         process(ui, scene, broker);
         settings(ui, broker);
     }

@@ -27,13 +27,18 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, number: u64) {
     };
     header(ui, &format!("Event {}", format::count(number)), "event");
     widgets::facts(ui, |facts| {
-        facts.mono("When", &format::moment(scene.now, event.time.as_ms()));
+        let when = format::moment(scene.now, event.time.as_ms());
+        if scene.is_remote() {
+            facts.mono("When", &format!("≈ {when}"));
+            return facts.text("Source", "klar noticed it by comparing two answers");
+        }
+        facts.mono("When", &when);
         facts.text("Told by", &event.reporter());
     });
     widgets::divider(ui);
     widgets::paragraph(ui, &event.kind.sentence());
     ui.add_space(space::S);
-    let can = can_watch_again(scene, event.time);
+    let can = !scene.is_remote() && can_watch_again(scene, event.time);
     if can && widgets::button(ui, "Watch again at 1/50").clicked() {
         watch_again(scene, event.time);
     }

@@ -26,6 +26,9 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, name: &str) {
     };
     header(ui, name, "group");
     widgets::facts(ui, |facts| {
+        if scene.is_remote() {
+            return super::remote::group(facts, scene.picture, &group);
+        }
         facts.text("Type", kind_word(group.kind));
         facts.text("State", &state_words(&group.state));
         facts.mono("Since", &format::moment(scene.now, group.since.as_ms()));
@@ -111,6 +114,12 @@ pub fn member(ui: &mut Ui, scene: &mut Scene<'_>, group: &str, id: &str) {
         }
         facts.text("Subscribed", &member.subscribed.join(", "));
         facts.mono("Owns", &owns(member));
+        if scene.is_remote() {
+            if member.epoch >= 0 {
+                facts.mono("Generation", &member.epoch.to_string());
+            }
+            return;
+        }
         let session = u64::try_from(member.session_timeout_ms).unwrap_or(0);
         facts.mono("Session", &format::duration_ms(session));
         let rebalance = u64::try_from(member.rebalance_timeout_ms).unwrap_or(0);
@@ -121,7 +130,12 @@ pub fn member(ui: &mut Ui, scene: &mut Scene<'_>, group: &str, id: &str) {
         own_state(ui, scene, &own);
         return;
     }
-    let sentence = "It has to be heard within its session timeout, and to join again within its rebalance timeout.";
+    let sentence = match scene.is_remote() {
+        true => "The cluster does not report a member's timeouts, or its position between commits.",
+        false => {
+            "It has to be heard within its session timeout, and to join again within its rebalance timeout."
+        }
+    };
     ui.add_space(crate::app::theme::space::S);
     widgets::paragraph(ui, sentence);
 }

@@ -10,6 +10,7 @@ mod link;
 mod partition;
 mod producer;
 mod record;
+pub mod remote;
 mod segment;
 mod topic;
 mod transaction;
@@ -28,6 +29,7 @@ use super::theme::space;
 use super::widgets::{self, gone, header};
 use crate::app::actions::consumers::selected;
 use crate::app::actions::faults::{on_selection, perform};
+use crate::app::query::reported;
 use crate::inspect::failover::Failover;
 use crate::inspect::{ClusterSnapshot, Event, EventKind};
 
@@ -98,7 +100,7 @@ fn at_bottom(ui: &mut Ui, actions: impl FnOnce(&mut Ui)) {
 }
 
 fn nothing(ui: &mut Ui, scene: &mut Scene<'_>) {
-    if scene.state.view == ViewKey::Start {
+    if scene.state.view == ViewKey::Start && !scene.is_remote() {
         words::draw(ui, scene);
         return;
     }
@@ -171,7 +173,8 @@ pub fn what_just_happened(
             widgets::small(
                 ui,
                 &format!(
-                    "{} · {} · {}",
+                    "{}{} · {} · {}",
+                    reported::about(&picture),
                     format::moment(scene.now, event.time.as_ms()),
                     format::ago(scene.now, event.time),
                     event.reporter()

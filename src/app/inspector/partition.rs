@@ -8,6 +8,7 @@ use crate::app::actions::moves::{open_move_leader, open_reassign};
 use crate::app::query::cleaning::{dirty_share, percent};
 use crate::app::query::moves;
 use crate::app::query::replicas::{ReplicaRole, behind, factor, is_thin, refusal};
+use crate::app::query::reported::{self, number, or_unknown};
 use crate::app::scene::Scene;
 use crate::app::state::Selection;
 use crate::app::theme::Theme;
@@ -44,6 +45,9 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, topic_name: &str, index: Partiti
         widgets::heading(ui, "Why writes are refused");
         widgets::paragraph(ui, &refusal);
     }
+    if scene.is_remote() {
+        super::remote::replicas(ui, scene, partition);
+    }
     let holders: Vec<BrokerId> = partition.replicas.iter().map(|r| r.broker).collect();
     let failover = Failover::of_partition(scene.picture, topic_name, index);
     what_just_happened(ui, scene, failover.as_ref(), |event| {
@@ -51,9 +55,11 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, topic_name: &str, index: Partiti
         event.kind.topic() == Some((topic_name, Some(index)))
             || (is_fate(&event.kind) && event.about().is_some_and(holds))
     });
-    replicas(ui, scene, partition);
-    epochs(ui, partition);
-    log(ui, scene, partition);
+    if !scene.is_remote() {
+        replicas(ui, scene, partition);
+        epochs(ui, partition);
+        log(ui, scene, partition);
+    }
 }
 
 /// What can be done to the partition.
@@ -68,17 +74,19 @@ pub fn actions(ui: &mut Ui, scene: &mut Scene<'_>, topic: &str, index: Partition
         {
             scene.state.open_topic(topic);
         }
-        if !scene.abilities.break_things || picture.brokers.len() < 2 {
+        if !(scene.can_move() || scene.locked().is_some()) || picture.brokers.len() < 2 {
             return;
         }
-        if partition.replicas.len() > 1 && widgets::button(ui, "Move leader").clicked() {
+        if partition.replicas.len() > 1
+            && widgets::unless(ui, scene.locked(), widgets::button, "Move leader").clicked()
+        {
             open_move_leader(scene);
         }
-        if widgets::button(ui, "Reassign").clicked() {
+        if widgets::unless(ui, scene.locked(), widgets::button, "Reassign").clicked() {
             open_reassign(scene);
         }
         if let Some(offer) = moves::cancel(topic, partition) {
-            let button = widgets::button(ui, &offer.short);
+            let button = widgets::unless(ui, scene.locked(), widgets::button, &offer.short);
             button.widget_info(|| WidgetInfo::labeled(Role::Button, true, &offer.name));
             if button.clicked() {
                 perform(scene, &offer);
@@ -113,7 +121,9 @@ fn facts(ui: &mut Ui, partition: &PartitionSnapshot, least: Option<&str>) {
             Some(leader) => facts.mono("Leader", &format!("Broker {leader}")),
             None => facts.coloured("Leader", "none", theme.bad),
         }
-        facts.mono("Leader epoch", &partition.leader_epoch.to_string());
+        if partition.leader_epoch.0 >= 0 {
+            facts.mono("Leader epoch", &partition.leader_epoch.to_string());
+        }
         let replicas: Vec<_> = partition.replicas.iter().map(|r| r.broker).collect();
         facts.mono("Replicas", &list(&replicas));
         let in_sync = list(&partition.isr);
@@ -137,12 +147,15 @@ fn facts(ui: &mut Ui, partition: &PartitionSnapshot, least: Option<&str>) {
             let words = "uncleanly: records may be lost";
             facts.coloured("Elected", words, theme.bad);
         }
-        facts.mono("Log start", &format::signed(partition.log_start.0));
+        facts.mono("Log start", &or_unknown(number(partition.log_start.0)));
         facts.mono(
             "High watermark",
-            &format::signed(partition.high_watermark.0),
+            &or_unknown(number(partition.high_watermark.0)),
         );
-        facts.mono("Log end", &format::signed(partition.log_end.0));
+        facts.mono(
+            "Log end",
+            &or_unknown(reported::log_end(partition, partition.log_end)),
+        );
         if let Some(trouble) = &partition.trouble {
             facts.coloured("Trouble", trouble, theme.bad);
         }
@@ -192,12 +205,7 @@ fn replicas(ui: &mut Ui, scene: &mut Scene<'_>, partition: &PartitionSnapshot) {
     widgets::table_header(ui, COLUMNS);
     for replica in &partition.replicas {
         let role = ReplicaRole::of(partition, replica);
-        let ink = match role {
-            ReplicaRole::Leader | ReplicaRole::InSync => theme.ok,
-            ReplicaRole::Adding => theme.muted,
-            ReplicaRole::OutOfSync | ReplicaRole::Unknown => theme.warning,
-            ReplicaRole::Offline | ReplicaRole::Failed => theme.bad,
-        };
+        let ink = role_ink(role, theme);
         let (broker, end) = (replica.broker.to_string(), known(replica.log_end));
         let behind = match (role, behind(partition, replica)) {
             (ReplicaRole::Leader, _) | (_, None) => "\u{2013}".to_owned(),
@@ -268,4 +276,14 @@ fn epochs(ui: &mut Ui, partition: &PartitionSnapshot) {
             facts.mono(&format!("Epoch {epoch}"), &from);
         }
     });
+}
+
+/// The colour of a replica's role.
+pub(super) fn role_ink(role: ReplicaRole, theme: &Theme) -> egui::Color32 {
+    match role {
+        ReplicaRole::Leader | ReplicaRole::InSync => theme.ok,
+        ReplicaRole::Adding => theme.muted,
+        ReplicaRole::OutOfSync | ReplicaRole::Unknown => theme.warning,
+        ReplicaRole::Offline | ReplicaRole::Failed => theme.bad,
+    }
 }

@@ -464,14 +464,17 @@ fn batch(ui: &mut Ui, scene: &Scene<'_>, record: &RecordDetail) {
             };
             facts.text("Kind", kind);
         }
-        facts.mono(
-            "On disk at",
-            &format!(
-                "{} +{}",
-                short_file(&batch.segment),
-                format::count(batch.position)
-            ),
-        );
+        // A remote broker does not say where a batch is stored.
+        if !batch.segment.is_empty() {
+            facts.mono(
+                "On disk at",
+                &format!(
+                    "{} +{}",
+                    short_file(&batch.segment),
+                    format::count(batch.position)
+                ),
+            );
+        }
     });
 }
 

@@ -23,6 +23,9 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, name: &str) {
     widgets::facts(ui, |facts| {
         facts.mono("Partitions", &format::count(topic.partitions.len() as u64));
         facts.mono("Replication", &topic.replication_factor.to_string());
+        if scene.is_remote() {
+            return super::remote::topic(facts, scene, &topic);
+        }
         facts.mono("Records", &format!("\u{2248} {}", format::signed(records)));
         facts.mono("Size", &format::bytes(size));
         facts.mono("Segments", &format::count(segments as u64));

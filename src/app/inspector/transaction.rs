@@ -3,11 +3,11 @@
 use egui::{CornerRadius, Rect, Role, Sense, Ui, WidgetInfo, vec2};
 
 use super::{gone, header, what_just_happened};
-use crate::app::actions::transactions::{ask_to_abort, can_abort, open_records, place};
-use crate::app::query::groups::software;
-use crate::app::query::transactions::{
-    Open, Trouble, open, state_word, who_waits, will_commit, written,
+use crate::app::actions::transactions::{
+    ask_to_abort, can_abort, is_abortable, open_records, place,
 };
+use crate::app::query::groups::software;
+use crate::app::query::transactions::{Open, Trouble, state_word, who_waits, will_commit, written};
 use crate::app::scene::Scene;
 use crate::app::state::Selection;
 use crate::app::theme::{Theme, group, radius, space};
@@ -27,7 +27,7 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, id: &str) {
         gone(ui, id, "transaction", sentence);
         return;
     };
-    let all = open(&picture, scene.now);
+    let all = scene.open_transactions();
     let is_it = |open: &&Open<'_>| !open.is_stray() && open.producer_id == one.producer_id;
     let found = all.iter().find(is_it);
     header(ui, id, "transaction");
@@ -45,7 +45,7 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, id: &str) {
 /// What a producer left open where no coordinator knows of it.
 pub fn stray(ui: &mut Ui, scene: &mut Scene<'_>, producer: ProducerId) {
     let picture = scene.picture.clone();
-    let all = open(&picture, scene.now);
+    let all = scene.open_transactions();
     let mut strays = all.iter().filter(|one| one.is_stray());
     let Some(open) = strays.find(|one| one.producer_id == producer) else {
         let name = format!("producer {producer}");
@@ -90,6 +90,7 @@ fn facts(
                     .map(|limit| format!(" of {}", format::duration_ms(limit)));
                 facts.mono("Open for", &format!("{age}{}", limit.unwrap_or_default()));
             }
+            None if scene.is_remote() => {}
             None => facts.mono("Since", &format::ago(scene.now, one.since)),
         }
         let (id, epoch) = (one.producer_id, one.producer_epoch);
@@ -119,6 +120,7 @@ fn wrote(facts: &mut widgets::Facts<'_>, picture: &ClusterSnapshot, open: &Open<
         let text = match (written(picture, place), place.open) {
             (Some(records), _) => format!("{} in {name}", format::count(records)),
             (None, Some(open)) => format!("{name} from {}", format::signed(open.first.0)),
+            (None, None) if picture.remote.is_some() => name,
             (None, None) => format!("nothing in {name} yet"),
         };
         facts.mono(if nth == 0 { "Wrote" } else { "" }, &text);
@@ -170,6 +172,9 @@ fn trouble(ui: &mut Ui, trouble: Option<Trouble>) {
 
 /// The groups that are given nothing until it has ended.
 fn waiting(ui: &mut Ui, scene: &mut Scene<'_>, picture: &ClusterSnapshot, open: &Open<'_>) {
+    for place in open.places.iter().take(PLACES) {
+        scene.sight_topic(place.topic);
+    }
     let all = who_waits(picture, open);
     if all.is_empty() {
         return;
@@ -207,7 +212,10 @@ pub fn actions(ui: &mut Ui, scene: &mut Scene<'_>) {
         if place(scene).is_some() && widgets::primary_button(ui, "Open records").clicked() {
             open_records(scene);
         }
-        if can_abort(scene) && widgets::danger_button(ui, "Abort it").clicked() {
+        let is_shown = can_abort(scene) || scene.locked().is_some() && is_abortable(scene);
+        if is_shown
+            && widgets::unless(ui, scene.locked(), widgets::danger_button, "Abort it").clicked()
+        {
             ask_to_abort(scene);
         }
     });

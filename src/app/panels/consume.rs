@@ -389,7 +389,10 @@ fn from(ui: &mut Ui, form: &mut ConsumeForm) {
 }
 
 fn buttons(ui: &mut Ui, scene: &mut Scene<'_>, form: &mut ConsumeForm) {
-    let command = form.command(scene.now, scene.picture);
+    let command = match scene.locked() {
+        Some(why) => Err(why.to_owned()),
+        None => form.command(scene.now, scene.picture),
+    };
     if form.page == Page::New
         && let Err(refusal) = &command
     {
@@ -409,6 +412,7 @@ fn buttons(ui: &mut Ui, scene: &mut Scene<'_>, form: &mut ConsumeForm) {
                 scene.state.consume_sent = scene.send_quietly(command).map(Sent::new);
                 match scene.state.consume_sent {
                     Some(_) => form.page = Page::Running,
+                    None if scene.is_asking() => {}
                     None => scene.notices.queue_is_full(),
                 }
             }

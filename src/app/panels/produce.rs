@@ -74,7 +74,8 @@ fn contents(ui: &mut Ui, scene: &mut Scene<'_>, form: &mut ProduceForm) {
 
 fn topic_choice(ui: &mut Ui, scene: &Scene<'_>, form: &mut ProduceForm) {
     let names = || scene.picture.topics.iter().filter(|topic| !topic.internal);
-    if form.topic.is_empty() {
+    // On a remote cluster, the first topic by name is no safe default.
+    if form.topic.is_empty() && !scene.is_remote() {
         form.topic = names()
             .next()
             .map_or_else(String::new, |topic| topic.name.clone());
@@ -97,7 +98,14 @@ fn topic_choice(ui: &mut Ui, scene: &Scene<'_>, form: &mut ProduceForm) {
             });
     });
     if !form.topic.is_empty() && scene.topic(&form.topic).is_none() {
-        widgets::small(ui, "No such topic yet: sending makes it.");
+        widgets::small(
+            ui,
+            if scene.is_remote() {
+                "The cluster lists no such topic."
+            } else {
+                "No such topic yet: sending makes it."
+            },
+        );
     }
 }
 

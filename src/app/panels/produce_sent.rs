@@ -26,7 +26,11 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, form: &mut ProduceForm) {
 
 fn buttons(ui: &mut Ui, scene: &mut Scene<'_>, form: &mut ProduceForm) {
     let filled = filled(scene, form);
-    let refusal = form.check().err().or(filled.clone().err());
+    let refusal = scene
+        .locked()
+        .map(str::to_owned)
+        .or(form.check().err())
+        .or(filled.clone().err());
     if let Some(refusal) = &refusal {
         let color: Color32 = Theme::of(ui).warning;
         ui.add(Label::new(RichText::new(refusal).color(color)).wrap());
@@ -48,9 +52,9 @@ fn buttons(ui: &mut Ui, scene: &mut Scene<'_>, form: &mut ProduceForm) {
         }
         let again = widgets::button_if(
             ui,
-            form.last.is_some(),
+            form.last.is_some() && scene.locked().is_none(),
             "Send again",
-            "Nothing was sent from here yet",
+            scene.locked().unwrap_or("Nothing was sent from here yet"),
         );
         if again
             .on_hover_text("Sends the last record once more, as it was")

@@ -9,6 +9,7 @@ use crate::app::forms::reset::{How, ResetForm, apply, take_back};
 use crate::app::forms::sent::Sent;
 use crate::app::query::consumers::{start, stoppable};
 use crate::app::query::groups::member_names;
+use crate::app::query::reported;
 use crate::app::scene::Scene;
 use crate::app::theme::{self, Theme, size, space};
 use crate::app::{format, widgets};
@@ -37,6 +38,10 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>) {
 }
 
 fn panel(ui: &mut Ui, scene: &mut Scene<'_>, form: &mut ResetForm, group: &Arc<GroupSnapshot>) {
+    scene.sight_group(&group.group);
+    if form.how == How::Copy && !form.from.is_empty() {
+        scene.sight_group(&form.from);
+    }
     let before = form.clone();
     let rows = form.rows(group, scene.picture);
     Panel::bottom("reset buttons")
@@ -45,6 +50,9 @@ fn panel(ui: &mut Ui, scene: &mut Scene<'_>, form: &mut ResetForm, group: &Arc<G
         .show(ui, |ui| {
             widgets::divider(ui);
             outcome(ui, form);
+            if let Some(why) = scene.locked() {
+                widgets::small_wrapped(ui, why);
+            }
             buttons(ui, scene, form, group, &rows);
         });
     widgets::header(ui, "Reset offsets", &group.group);
@@ -54,6 +62,9 @@ fn panel(ui: &mut Ui, scene: &mut Scene<'_>, form: &mut ResetForm, group: &Arc<G
         ask(scene, form, &rows);
     }
     members(ui, scene, form, group);
+    if let Some(sentence) = reported::left_out(scene.picture, group) {
+        widgets::small_wrapped(ui, &sentence);
+    }
     widgets::divider(ui);
     table(ui, form, &rows);
     // What is chosen now has not been sent: the outcome is about something else.
@@ -241,6 +252,7 @@ fn who_must_leave(group: &GroupSnapshot, picture: &ClusterSnapshot) -> Option<St
     let only = format!("The group has {live}{whose}. Offsets can only be moved while it is empty");
     Some(match who {
         None => format!("{only}."),
+        Some(who) if picture.remote.is_some() => format!("{only}: stop {who} first."),
         Some(who) => format!(
             "{only}: stop {who} first. A member that is killed instead of closed leaves after its session timeout, \
              here at most {}.",
@@ -361,14 +373,15 @@ fn buttons(
         .is_some_and(|(sent, _)| sent.is_waiting());
     ui.horizontal_wrapped(|ui| {
         let words = format!("Apply to {}", format::counted(moved as u64, "partition"));
-        let can = group.members.is_empty() && moved > 0 && !waits;
+        let can = group.members.is_empty() && moved > 0 && !waits && scene.locked().is_none();
         let button = widgets::primary_button_if(ui, can, &words);
         if button.clicked() {
             let id = scene.send_quietly(apply(&group.group, rows));
             let back = take_back(&group.group, rows);
             form.sent = id.map(|id| (Sent::new(id), Some(back)));
         }
-        if widgets::button(ui, "Copy as command").clicked() {
+        // `klar ctl` would reset the group of that name on klar's own cluster.
+        if !scene.is_remote() && widgets::button(ui, "Copy as command").clicked() {
             scene.copy(as_command(form, rows), "Command copied");
         }
         if widgets::button(ui, "Close").clicked() {

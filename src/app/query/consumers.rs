@@ -1,5 +1,6 @@
 //! klar's own consumers in words and numbers, and what can be done to one.
 
+use super::reported::has_offsets;
 use crate::app::format;
 use crate::ids::Time;
 use crate::inspect::{
@@ -157,7 +158,7 @@ pub fn lag(consumer: &ConsumerSnapshot, picture: &ClusterSnapshot) -> Option<i64
     let one = |shown: &crate::inspect::ConsumedPartition| {
         let topic = picture.topic(&shown.topic)?;
         let index = usize::try_from(shown.partition.0).ok()?;
-        let partition = topic.partitions.get(index)?;
+        let partition = topic.partitions.get(index).filter(|p| has_offsets(p))?;
         let from = shown.position?.max(partition.log_start);
         Some((partition.high_watermark - from).max(0))
     };

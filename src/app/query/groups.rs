@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::consumers;
+use super::reported::{UNKNOWN, has_offsets};
 use crate::app::format;
 use crate::ids::{Offset, PartitionIndex, ProducerId};
 use crate::inspect::{
@@ -49,7 +50,7 @@ pub fn each_committed<'a>(
             continue;
         };
         let index = usize::try_from(offset.partition.0).unwrap_or(usize::MAX);
-        let Some(partition) = shown.partitions.get(index) else {
+        let Some(partition) = shown.partitions.get(index).filter(|p| has_offsets(p)) else {
             continue;
         };
         each(Reads {
@@ -93,7 +94,7 @@ pub fn partitions<'a>(group: &'a GroupSnapshot, picture: &'a ClusterSnapshot) ->
         let Some(topic) = picture.topic(name) else {
             continue;
         };
-        for p in &topic.partitions {
+        for p in topic.partitions.iter().filter(|p| has_offsets(p)) {
             let key = (topic.name.as_str(), p.index);
             let is_known = all[..known]
                 .binary_search_by(|lag| (lag.topic, lag.partition).cmp(&key))
@@ -183,6 +184,9 @@ pub fn host(member: &GroupMember) -> &str {
 
 /// Kafka's name of a state, as words: `preparing rebalance`.
 pub fn state_words(state: &str) -> String {
+    if state.is_empty() {
+        return UNKNOWN.to_owned();
+    }
     let mut words = String::new();
     for c in state.chars() {
         if c.is_uppercase() && !words.is_empty() {
@@ -203,13 +207,12 @@ pub fn kind_word(kind: GroupType) -> &'static str {
 
 /// The line beside a group's name.
 pub fn facts(group: &GroupSnapshot) -> String {
-    let mut facts = vec![
-        state_words(&group.state),
-        match group.kind {
-            GroupType::Classic => format!("generation {}", group.generation),
-            GroupType::Consumer => format!("epoch {}", group.generation),
-        },
-    ];
+    let mut facts = vec![state_words(&group.state)];
+    match group.kind {
+        _ if group.generation < 0 => {}
+        GroupType::Classic => facts.push(format!("generation {}", group.generation)),
+        GroupType::Consumer => facts.push(format!("epoch {}", group.generation)),
+    }
     if !group.assignor.is_empty() {
         facts.push(group.assignor.clone());
     }
@@ -221,14 +224,14 @@ pub fn facts(group: &GroupSnapshot) -> String {
             group.members.len()
         ));
     }
-    let at = format!("(__consumer_offsets-{})", group.offsets_partition);
+    let at = match group.offsets_partition.0 {
+        ..0 => String::new(),
+        index => format!(" (__consumer_offsets-{index})"),
+    };
     facts.push(if group.orphaned {
-        format!(
-            "no coordinator since broker {} died {at}",
-            group.coordinator
-        )
+        format!("no coordinator since broker {} died{at}", group.coordinator)
     } else {
-        format!("coordinator broker {} {at}", group.coordinator)
+        format!("coordinator broker {}{at}", group.coordinator)
     });
     facts.join(" · ")
 }

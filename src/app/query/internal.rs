@@ -30,20 +30,13 @@ pub fn is_about(picture: &ClusterSnapshot, event: &Event) -> bool {
 }
 
 /// What is wrong with the users' partitions, and with the brokers' own.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Ailing {
     pub users: Ills,
     pub internal: Ills,
 }
 
 impl Ailing {
-    pub fn of(picture: &ClusterSnapshot) -> Ailing {
-        Ailing {
-            users: Ills::of(partitions(picture, false)),
-            internal: Ills::of(partitions(picture, true)),
-        }
-    }
-
     /// Each ill with its number, the users' first; empty when all is well.
     pub fn words(&self) -> Vec<String> {
         let internal = self.internal.words().into_iter();

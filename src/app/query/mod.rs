@@ -3,6 +3,7 @@
 //! A topic, partition, broker or group is found by methods of the picture itself. What is here adds up, judges, and puts
 //! into words. Knows nothing of egui or of what the user has selected.
 
+pub mod census;
 pub mod cleaning;
 pub mod consumers;
 pub mod fault_text;
@@ -13,12 +14,14 @@ pub mod isolation;
 pub mod keys;
 pub mod lessons;
 pub mod links;
+pub mod loss;
 pub mod moves;
 pub mod nothing;
 pub mod pace;
 pub mod record_json;
 pub mod record_text;
 pub mod replicas;
+pub mod reported;
 pub mod scenes;
 pub mod time;
 pub mod transactions;

@@ -5,7 +5,8 @@
 //! ones deleted.
 
 use super::faults::{self, Offer, Verb};
-use super::replicas::{brokers, min_in_sync, state_word};
+use super::replicas::{brokers, min_in_sync};
+use super::reported;
 use super::undo::{MOVE_MS, Undo};
 use crate::app::format;
 use crate::ids::{BrokerId, Offset, PartitionIndex, Time};
@@ -65,7 +66,10 @@ pub fn takes(picture: &ClusterSnapshot, id: BrokerId) -> Result<(), String> {
         (BrokerState::Running, Some(one)) if one.fenced => Err(format!("broker {id} is fenced")),
         (BrokerState::Running, Some(_)) => Ok(()),
         (BrokerState::Running, None) => Err(format!("broker {id} is not registered yet")),
-        (state, _) => Err(format!("broker {id} is {}", state_word(state))),
+        _ => Err(format!(
+            "broker {id} is {}",
+            reported::broker_word(picture, broker)
+        )),
     }
 }
 
@@ -100,11 +104,14 @@ pub struct Preview {
     /// Whoever leads once it has ended.
     leader_then: Option<BrokerId>,
     /// Offsets of the leader's log; records, unless it was compacted.
-    records: u64,
-    bytes: u64,
+    /// `None` where a remote cluster has not reported them.
+    records: Option<u64>,
+    bytes: Option<u64>,
     compacted: bool,
     /// min.insync.replicas.
     least: usize,
+    /// A remote cluster may withhold `min.insync.replicas`.
+    knows_least: bool,
     in_sync: usize,
     in_sync_then: usize,
 }
@@ -130,10 +137,12 @@ impl Preview {
         Preview {
             leader: partition.leader,
             leader_then: stays.or(then.iter().find(in_sync_at_last).copied()),
-            records: (partition.log_end - partition.log_start).unsigned_abs(),
-            bytes: partition.bytes,
+            records: reported::has_offsets(partition)
+                .then(|| (partition.log_end - partition.log_start).unsigned_abs()),
+            bytes: reported::bytes(partition),
             compacted: configs.any(|c| c.name == "cleanup.policy" && c.value.contains("compact")),
             least: min_in_sync(topic),
+            knows_least: partition.reported.is_everything() || !topic.configs.is_empty(),
             in_sync: partition.isr.len(),
             in_sync_then: then.iter().filter(in_sync_at_last).count(),
             then: then.to_vec(),
@@ -206,6 +215,9 @@ impl Preview {
             label: "acks=all",
             bad: risk.is_some(),
             text: risk.unwrap_or_else(|| {
+                if !self.knows_least {
+                    return "min.insync.replicas is not reported".to_owned();
+                }
                 format!(
                     "min.insync.replicas {} holds all the way: {} in sync now, {} at the end",
                     self.least, self.in_sync, self.in_sync_then
@@ -232,8 +244,11 @@ impl Preview {
         };
         format!(
             "{most}{}, {},{from} {each}to {}",
-            format::counted(self.records, "record"),
-            format::bytes(self.bytes),
+            self.records
+                .map_or("all records".to_owned(), |records| format::counted(
+                    records, "record"
+                )),
+            self.bytes.map_or("size unknown".to_owned(), format::bytes),
             brokers(&self.adding)
         )
     }
@@ -279,6 +294,10 @@ pub struct Progress {
 impl Progress {
     /// Of one replica of a partition, if it is being added.
     pub fn of(partition: &PartitionSnapshot, id: BrokerId) -> Option<Progress> {
+        // A remote cluster does not report the log end of a replica that is catching up.
+        if !partition.reported.is_everything() {
+            return None;
+        }
         let mut replicas = partition.replicas.iter();
         let replica = replicas.find(|one| one.broker == id && partition.adding.contains(&id))?;
         let begins = partition.log_start.max(Offset::ZERO);

@@ -94,7 +94,7 @@ impl Ills {
             (self.hurt, "in trouble"),
         ];
         let ills = ills.iter().filter(|(number, _)| *number > 0);
-        ills.map(|(number, what)| format!("{number} {what}"))
+        ills.map(|(number, what)| format!("{} {what}", crate::app::format::count(*number as u64)))
             .collect()
     }
 
@@ -239,9 +239,8 @@ pub fn state_since(picture: &ClusterSnapshot, broker: &BrokerSnapshot) -> Option
 }
 
 /// Whether followers are about to leave an ISR: what is said of them changes by time alone.
-pub fn counts_down(picture: &ClusterSnapshot) -> bool {
-    let partitions = picture.partitions();
-    let mut replicas = partitions.flat_map(|partition| &partition.replicas);
+pub fn counts_down(partition: &PartitionSnapshot) -> bool {
+    let mut replicas = partition.replicas.iter();
     replicas.any(|replica| replica.in_sync && replica.leaves_isr_ms.is_some_and(|ms| ms > 0))
 }
 

@@ -2,12 +2,14 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use super::isolation::{self, Given, Kept};
+use super::reported;
 use crate::app::format;
 use crate::ids::{Offset, PartitionIndex, ProducerEpoch, ProducerId, Time};
 use crate::inspect::{
-    ClusterSnapshot, Isolation, Lane, OpenTransaction, PartitionSnapshot, TopicSnapshot,
+    ClusterSnapshot, Fact, Isolation, Lane, OpenTransaction, PartitionSnapshot, TopicSnapshot,
     TransactionOutcome, TransactionSnapshot, TransactionSpan, TransactionState,
 };
 
@@ -18,6 +20,8 @@ const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// How long nothing may be known of an open transaction before it counts as hanging, microseconds: what brokers report is
 /// not of the same moment.
 const HANGS_AFTER_US: u64 = 5_000_000;
+/// The same on a remote cluster, whose lists may be stale or partial: Kafka's default `transaction.max.timeout.ms`.
+const REMOTE_HANGS_AFTER_US: u64 = 15 * 60 * 1_000_000;
 /// How much longer than its timeout a transaction may be open before somebody should know, milliseconds. Coordinators look
 /// every few seconds.
 const OVERDUE_AFTER_MS: u64 = 15_000;
@@ -77,6 +81,8 @@ pub enum Trouble {
     Overdue,
     /// Some coordinators are not there, and one of them may know it.
     Unknown,
+    /// A remote cluster has not listed it: it may be new, or hidden from this user.
+    Unlisted,
 }
 
 impl Trouble {
@@ -86,6 +92,7 @@ impl Trouble {
             Trouble::Hangs => "hangs",
             Trouble::Overdue => "overdue",
             Trouble::Unknown => "unknown",
+            Trouble::Unlisted => "not listed",
         }
     }
 
@@ -99,6 +106,10 @@ impl Trouble {
             Trouble::Overdue => {
                 "Its timeout is over, and its coordinator has not aborted it. Consumers that read committed records only \
                  wait until it has ended. Abort it to let them go on."
+            }
+            Trouble::Unlisted => {
+                "The coordinators have not listed this transaction. It may have just begun, or this user may not describe \
+                 its transactional id."
             }
             Trouble::Unknown => {
                 "Some partitions of __transaction_state have no leader, so nobody can tell whether this transaction goes \
@@ -123,14 +134,17 @@ pub struct Open<'a> {
 impl<'a> Open<'a> {
     /// It is open in partitions that its coordinator does not know of.
     pub fn is_stray(&self) -> bool {
-        matches!(self.trouble, Some(Trouble::Hangs | Trouble::Unknown))
+        matches!(
+            self.trouble,
+            Some(Trouble::Hangs | Trouble::Unknown | Trouble::Unlisted)
+        )
     }
 
     /// Its outcome is open: nobody has decided to commit or abort it, and nobody may be about to.
     pub fn can_abort(&self) -> bool {
         match (self.trouble, self.known) {
             (Some(Trouble::Hangs), _) => true,
-            (Some(Trouble::Unknown), _) | (_, None) => false,
+            (Some(Trouble::Unknown | Trouble::Unlisted), _) | (_, None) => false,
             (_, Some(known)) => known.state == TransactionState::Ongoing,
         }
     }
@@ -206,8 +220,17 @@ fn counts(one: &TransactionSnapshot, topic: &str, partition: PartitionIndex) -> 
 
 /// Every transaction that is open somewhere: those in trouble first, then the oldest.
 pub fn open(picture: &ClusterSnapshot, now: Time) -> Vec<Open<'_>> {
+    open_in(picture, picture.topics.iter(), now)
+}
+
+/// As [`open`], for a caller that knows which topics have open transactions.
+pub fn open_in<'a>(
+    picture: &'a ClusterSnapshot,
+    topics: impl Iterator<Item = &'a Arc<TopicSnapshot>>,
+    now: Time,
+) -> Vec<Open<'a>> {
     let mut written: BTreeMap<ProducerId, Vec<Place<'_>>> = BTreeMap::new();
-    for topic in &picture.topics {
+    for topic in topics {
         for partition in &topic.partitions {
             for open in &partition.open_transactions {
                 let place = Place {
@@ -274,6 +297,14 @@ fn stray<'a>(
     };
     places.retain(silent);
     let first = places.first()?.open?;
+    let is_recent = |place: &Place<'_>| {
+        place
+            .open
+            .is_some_and(|open| now.since_us(open.last_written) < REMOTE_HANGS_AFTER_US)
+    };
+    let is_unsure = picture.remote.is_some()
+        && (places.iter().any(is_recent)
+            || reported::absent(picture, Fact::Transactions).is_some());
     let kept = picture.topic(STATE_TOPIC);
     let leaderless = kept.is_some_and(|topic| topic.partitions.iter().any(|p| p.leader.is_none()));
     Some(Open {
@@ -283,6 +314,7 @@ fn stray<'a>(
         places,
         trouble: Some(match leaderless && known.is_none() {
             true => Trouble::Unknown,
+            false if is_unsure => Trouble::Unlisted,
             false => Trouble::Hangs,
         }),
     })

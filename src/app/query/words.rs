@@ -10,6 +10,7 @@ mod groups;
 mod here;
 mod partitions;
 mod records;
+mod remote;
 mod transactions;
 
 pub use self::here::Here;
@@ -32,7 +33,11 @@ pub struct Word {
 impl Word {
     /// The live example as a sentence: `Here: cars-1 has 2 of 3 replicas in sync, broker 2 is missing.`
     pub fn here(&self, here: &Here<'_>) -> Option<String> {
-        (self.example)(here).map(|example| format!("Here: {example}."))
+        let example = match here.picture.remote {
+            Some(_) => remote::example(self, here),
+            None => (self.example)(here),
+        };
+        example.map(|example| format!("Here: {example}."))
     }
 }
 

@@ -10,8 +10,8 @@ use crate::app::query::internal::Ailing;
 use crate::app::query::replicas::{self, is_up, state_word};
 use crate::app::query::{moves, pace};
 use crate::app::scene::Scene;
-use crate::app::state::Selection;
 use crate::app::state::lessons::ALL;
+use crate::app::state::{ClusterTab, Selection};
 use crate::app::theme::{self, Theme, radius, size, space};
 use crate::app::{format, widgets};
 use crate::inspect::{BrokerSnapshot, BrokerState, ClusterSnapshot, PartitionSnapshot};
@@ -22,6 +22,10 @@ const WAYS_BACK: usize = 3;
 const MOVES_TOLD: usize = 8;
 
 pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>) {
+    if let Some(remote) = scene.remote() {
+        super::remote::banners(ui, scene, remote);
+        return moves_under_way(ui, scene);
+    }
     hidden_lesson(ui, scene);
     time(ui, scene);
     // One broker alone says it in the top bar.
@@ -84,7 +88,7 @@ fn brokers(ui: &mut Ui, scene: &mut Scene<'_>) {
     let Some(first) = down.first() else {
         return;
     };
-    let ills = Ailing::of(&picture);
+    let ills = scene.census().ailing;
     let theme = Theme::of(ui);
     let color = if ills.is_grave() {
         theme.bad
@@ -152,16 +156,16 @@ fn links(ui: &mut Ui, scene: &mut Scene<'_>) {
 
 /// Replicas that are on their way: nothing is wrong with that, but it can be taken back.
 fn moves_under_way(ui: &mut Ui, scene: &mut Scene<'_>) {
-    let picture = scene.picture.clone();
-    let topics = picture.topics.iter();
+    let topics = scene.census().topics_with(|tally| tally.moving > 0);
     let moving: Vec<(&str, &PartitionSnapshot)> = topics
         .flat_map(|topic| topic.partitions.iter().map(|p| (topic.name.as_str(), p)))
         .filter(|(_, partition)| moves::is_moving(partition))
+        .take(MOVES_TOLD)
         .collect();
     let Some((topic, partition)) = moving.first() else {
         return;
     };
-    let title = match moving.len() {
+    let title = match scene.census().moving {
         1 => format!("{topic}-{} moves", partition.index),
         several => format!("{several} partitions move"),
     };
@@ -190,13 +194,16 @@ fn moves_under_way(ui: &mut Ui, scene: &mut Scene<'_>) {
     ) {
         let first = Selection::Partition((*topic).to_owned(), partition.index);
         scene.state.select(first);
+        if scene.is_remote() {
+            crate::app::actions::remote::show(scene, ClusterTab::Moves);
+        }
     }
     ui.add_space(space::S);
 }
 
 /// One line, told at length and shorter, with its ways back; true when what it is about is to be shown, if there is
 /// something to show.
-fn line(
+pub(super) fn line(
     ui: &mut Ui,
     scene: &mut Scene<'_>,
     color: Color32,

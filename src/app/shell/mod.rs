@@ -9,6 +9,7 @@ mod pace;
 mod past;
 mod playhead;
 mod presenter;
+mod remote;
 mod timeline;
 mod topbar;
 mod transfers;
@@ -22,6 +23,8 @@ use super::scene::Scene;
 use super::theme::{Theme, size, space};
 use super::views::View;
 use super::{inspector, panels};
+use crate::app::query::reported;
+use crate::app::views::connection;
 
 pub use dropping::dropping;
 pub use notices::notices;
@@ -30,6 +33,7 @@ pub use words::words;
 
 /// Draws the whole window but for dialogs and notices.
 pub fn draw(ui: &mut Ui, views: &mut [Box<dyn View>], scene: &mut Scene<'_>) {
+    scene.sight_selection();
     if presenter::draw(ui, views, scene) {
         return;
     }
@@ -59,6 +63,7 @@ pub fn draw(ui: &mut Ui, views: &mut [Box<dyn View>], scene: &mut Scene<'_>) {
         .frame(panel(space::S, space::S))
         .show(ui, |ui| nav::draw(ui, views, scene));
     scene.state.remembered.nav_width = drawn.response.rect.width().round();
+    let listed = drawn.inner;
     let mut form = None;
     if scene.state.remembered.inspector_open {
         let has_form = has_form(scene);
@@ -77,6 +82,10 @@ pub fn draw(ui: &mut Ui, views: &mut [Box<dyn View>], scene: &mut Scene<'_>) {
             transfers::draw(ui, scene);
         });
     });
+    // Last, so that the view's own rows take priority.
+    listed
+        .into_iter()
+        .for_each(|topic| scene.sight_topic(topic));
 }
 
 /// Draws the view that is shown, `above` it what concerns all views, and notes where the hands are.
@@ -93,6 +102,9 @@ fn middle(
         .inner_margin(Margin::symmetric(room.x as i8, room.y as i8));
     let drawn = CentralPanel::no_frame().frame(frame).show(ui, |ui| {
         above(ui, scene);
+        if let Some(remote) = scene.remote().filter(|_| reported::is_blank(scene.picture)) {
+            return connection::draw(ui, scene, remote);
+        }
         let shown = scene.state.view;
         for view in views {
             if view.key() == shown {

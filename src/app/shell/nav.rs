@@ -4,24 +4,30 @@ use egui::{RichText, ScrollArea, Ui};
 
 use super::followed;
 use crate::app::input::dropping::takes_files;
-use crate::app::query::replicas::state_word;
+use crate::app::query::reported;
 use crate::app::scene::Scene;
 use crate::app::state::{ClusterWish, Selection, ViewKey};
 use crate::app::theme::{self, Theme, size, space};
 use crate::app::views::View;
-use crate::app::{format, widgets};
+use crate::app::widgets;
 use crate::inspect::BrokerState;
 
 /// The brokers' part of what the views leave of the navigation, at most.
 const BROKERS_SHARE: f32 = 0.6;
 
-pub fn draw(ui: &mut Ui, views: &[Box<dyn View>], scene: &mut Scene<'_>) {
+///
+/// Returns the names of the topics in view.
+pub fn draw<'a>(ui: &mut Ui, views: &[Box<dyn View>], scene: &mut Scene<'a>) -> Vec<&'a str> {
     followed::draw(ui, scene);
     ui.spacing_mut().item_spacing.y = 2.0;
     for view in views {
-        let number = view.live(scene);
+        let number = if reported::is_blank(scene.picture) {
+            String::new()
+        } else {
+            view.live(scene)
+        };
         let row = widgets::Row {
-            name: view.name(),
+            name: view.name_in(scene),
             number: &number,
             selected: scene.state.view == view.key(),
             height: size::NAV_ROW,
@@ -46,8 +52,12 @@ pub fn draw(ui: &mut Ui, views: &[Box<dyn View>], scene: &mut Scene<'_>) {
             .min_scrolled_height(0.0)
             .show(ui, |ui| brokers(ui, scene));
     }
-    section(ui, "TOPICS");
-    topics(ui, scene);
+    let mut in_view = Vec::new();
+    if !reported::is_blank(scene.picture) {
+        section(ui, "TOPICS");
+        topics(ui, scene, &mut in_view);
+    }
+    in_view
 }
 
 fn open_a_cluster(ui: &mut Ui, scene: &mut Scene<'_>) {
@@ -79,9 +89,12 @@ fn brokers(ui: &mut Ui, scene: &mut Scene<'_>) {
         let runs = broker.state == BrokerState::Running;
         let fenced = broker.registration.is_some_and(|one| one.fenced);
         let word = match runs {
-            false => state_word(&broker.state).to_owned(),
+            false => reported::broker_word(&picture, broker).to_owned(),
+            true if reported::is_unreachable(&picture, broker) => "unreachable".to_owned(),
             true if picture.controller == Some(broker.id) => "controller".to_owned(),
             true if fenced => "fenced".to_owned(),
+            // Remote brokers usually share one port.
+            true if scene.is_remote() => String::new(),
             true => format!(":{}", broker.port),
         };
         let name = format!("Broker {}", broker.id);
@@ -118,7 +131,7 @@ fn go_to(scene: &mut Scene<'_>, key: ViewKey) {
     scene.state.go_to(key);
 }
 
-fn topics(ui: &mut Ui, scene: &mut Scene<'_>) {
+fn topics<'a>(ui: &mut Ui, scene: &mut Scene<'a>, in_view: &mut Vec<&'a str>) {
     let picture = scene.picture;
     let internal = scene.state.remembered.internal_topics;
     let shown: Vec<_> = picture
@@ -129,7 +142,14 @@ fn topics(ui: &mut Ui, scene: &mut Scene<'_>) {
     if shown.is_empty() {
         ui.horizontal(|ui| {
             ui.add_space(10.0);
-            widgets::small(ui, "none yet");
+            widgets::small(
+                ui,
+                if scene.is_remote() {
+                    "none listed"
+                } else {
+                    "none yet"
+                },
+            );
         });
         return;
     }
@@ -139,7 +159,8 @@ fn topics(ui: &mut Ui, scene: &mut Scene<'_>) {
         .min_scrolled_height(0.0)
         .show_rows(ui, size::NAV_TOPIC_ROW, shown.len(), |ui, rows| {
             for topic in &shown[rows] {
-                let number = format::rate(scene.topic_rate(topic).0);
+                in_view.push(&topic.name);
+                let number = scene.written(topic).unwrap_or_default();
                 let row = widgets::Row {
                     name: &topic.name,
                     number: &number,

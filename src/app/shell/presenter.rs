@@ -104,7 +104,7 @@ pub fn draw(ui: &mut Ui, views: &mut [Box<dyn View>], scene: &mut Scene<'_>) -> 
 /// How the cluster is, and how fast its time passes.
 fn line(ui: &mut Ui, scene: &Scene<'_>) {
     let theme = Theme::of(ui);
-    let (color, words, _) = topbar::health(scene.picture, theme);
+    let (color, words, _) = topbar::health(scene, theme);
     let pace = &scene.picture.pace;
     let speed = match pace.paused {
         true => "time stands still".to_owned(),

@@ -16,6 +16,7 @@ use crate::app::actions::past::look_at_event;
 use crate::app::history::{History, Point};
 use crate::app::query::internal;
 use crate::app::query::replicas::brokers;
+use crate::app::query::reported;
 use crate::app::scene::Scene;
 use crate::app::state::Selection;
 use crate::app::theme::{self, Theme, size, space};
@@ -64,7 +65,10 @@ pub fn strip(ui: &mut Ui, scene: &mut Scene<'_>) {
         WidgetInfo::labeled(
             Role::Image,
             true,
-            format!("Timeline: {events} events, {per_s} records written"),
+            match scene.is_remote() {
+                true => format!("Timeline: {events} events"),
+                false => format!("Timeline: {events} events, {per_s} records written"),
+            },
         )
     });
     let pointer = response.hover_pos();
@@ -91,7 +95,8 @@ pub fn strip(ui: &mut Ui, scene: &mut Scene<'_>) {
             }
         }
         response.on_hover_ui_at_pointer(|ui| {
-            widgets::small(ui, &format::date_time(event.time.as_ms()));
+            let time = format::date_time(event.time.as_ms());
+            widgets::small(ui, &format!("{}{time}", reported::about(newest.picture)));
             ui.label(event.kind.sentence());
         });
     } else {
@@ -125,6 +130,9 @@ fn header(ui: &mut Ui, scene: &mut Scene<'_>) {
         }
         let rates = scene.rates();
         ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
+            if let Some(remote) = scene.remote() {
+                return super::remote::budget(ui, scene, remote);
+            }
             let color = Theme::of(ui).muted;
             let mut number = |text: String| {
                 ui.add(egui::Label::new(
@@ -377,6 +385,12 @@ fn label(event: &Event) -> String {
         LogCompacted { .. } => format!("{place} compacted"),
         LogRecovered { .. } => format!("{place} recovered"),
         LogDamaged { .. } => format!("{place} damaged"),
+        GroupChanged {
+            group,
+            to,
+            generation: ..0,
+            ..
+        } => format!("group {group} {to}"),
         GroupChanged {
             group,
             to,

@@ -5,14 +5,15 @@ use egui::{
 };
 
 use super::pace;
+use super::remote;
 use crate::app::actions::{Keys, everywhere};
-use crate::app::query::internal::Ailing;
 use crate::app::query::replicas::{is_up, state_word};
+use crate::app::query::reported;
 use crate::app::scene::Scene;
 use crate::app::state::{Dialog, ThemeChoice};
 use crate::app::theme::{self, Theme, radius, size, space};
 use crate::app::{format, widgets};
-use crate::inspect::{BrokerState, ClusterSnapshot, open_to_others};
+use crate::inspect::{BrokerState, open_to_others};
 
 /// What the buttons at the right take, points.
 const BUTTONS_ROOM: f32 = 330.0;
@@ -32,7 +33,7 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>) {
         ));
         ui.add_space(space::XS);
         let is_recording = scene.is_recording();
-        if !is_recording {
+        if scene.has_snippets() {
             bootstrap(ui, scene);
         }
         health_chip(ui, scene);
@@ -42,7 +43,8 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>) {
         ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
             theme_button(ui, scene);
             search_button(ui, scene);
-            if !is_recording
+            remote::lock(ui, scene);
+            if scene.has_snippets()
                 && widgets::button(ui, "Connect")
                     .on_hover_text("Bootstrap string and snippets for client languages")
                     .clicked()
@@ -98,11 +100,25 @@ fn bootstrap(ui: &mut Ui, scene: &mut Scene<'_>) {
 }
 
 /// A picture's health: its colour, a few words for the bar, and a sentence with the reasons.
-pub fn health(picture: &ClusterSnapshot, theme: &Theme) -> (Color32, String, String) {
+pub fn health(scene: &Scene<'_>, theme: &Theme) -> (Color32, String, String) {
+    if let Some(said) = scene
+        .remote()
+        .and_then(|one| remote::unanswered(one, theme))
+    {
+        return said;
+    }
+    let picture = scene.picture;
+    // A remote cluster may keep its controller to itself.
+    let lacks_controller =
+        picture.controller.is_none() && (picture.remote.is_none() || picture.quorum.is_some());
+    let is_partial = picture
+        .brokers
+        .iter()
+        .any(|one| reported::is_unreachable(picture, one));
     let all = picture.brokers.len();
     let states = || picture.brokers.iter().map(|broker| &broker.state);
     let up = states().filter(|state| is_up(state)).count();
-    let ills = Ailing::of(picture);
+    let ills = scene.census().ailing;
     let mut words = vec![match picture.brokers.first() {
         Some(broker) if all == 1 => match &broker.state {
             BrokerState::Running => "1 broker up".to_owned(),
@@ -111,7 +127,7 @@ pub fn health(picture: &ClusterSnapshot, theme: &Theme) -> (Color32, String, Str
         },
         _ => format!("{up} of {all} brokers"),
     }];
-    if all > 1 {
+    if all > 1 && (picture.controller.is_some() || lacks_controller) {
         words.push(match picture.controller {
             Some(id) => format!("controller {id}"),
             None => "no controller".to_owned(),
@@ -123,18 +139,25 @@ pub fn health(picture: &ClusterSnapshot, theme: &Theme) -> (Color32, String, Str
         theme.warning
     } else if up == 0 || ills.is_grave() {
         theme.bad
-    } else if up < all || ills.is_thin() || picture.controller.is_none() {
+    } else if up < all || ills.is_thin() || lacks_controller || is_partial {
         theme.warning
     } else {
         theme.ok
     };
-    (color, words.join(" · "), reasons(picture))
+    (color, words.join(" · "), reasons(scene))
 }
 
-fn reasons(picture: &ClusterSnapshot) -> String {
+fn reasons(scene: &Scene<'_>) -> String {
+    let picture = scene.picture;
     let mut lines = Vec::new();
     for broker in &picture.brokers {
         let state = match &broker.state {
+            BrokerState::Running
+                if scene.is_remote() && !reported::is_unreachable(picture, broker) =>
+            {
+                continue;
+            }
+            _ if scene.is_remote() => reported::broker_word(picture, broker).to_owned(),
             BrokerState::Running => format!(
                 "running since {}",
                 format::date_time(broker.started.as_ms())
@@ -147,7 +170,8 @@ fn reasons(picture: &ClusterSnapshot) -> String {
             lines.push(broker.recovery.clone());
         }
     }
-    let troubles = picture.topics.iter().flat_map(|topic| {
+    let hurt = scene.census().topics_with(|tally| tally.ills.hurt > 0);
+    let troubles = hurt.flat_map(|topic| {
         topic.partitions.iter().filter_map(move |partition| {
             let trouble = partition.trouble.as_ref()?;
             Some(format!("{}-{}: {trouble}", topic.name, partition.index))
@@ -158,10 +182,12 @@ fn reasons(picture: &ClusterSnapshot) -> String {
 }
 
 fn health_chip(ui: &mut Ui, scene: &mut Scene<'_>) {
-    let (color, words, reasons) = health(scene.picture, Theme::of(ui));
+    let (color, words, reasons) = health(scene, Theme::of(ui));
     // The words give way to the speed slider: all of them are a hover away.
     let free = ui.available_width() - BUTTONS_ROOM;
-    let room = if free - pace::WIDE >= HEALTH_LEAST {
+    let room = if scene.is_remote() {
+        free - remote::LOCK / 2.0
+    } else if free - pace::WIDE >= HEALTH_LEAST {
         free - pace::WIDE
     } else {
         free - pace::NARROW

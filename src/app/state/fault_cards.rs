@@ -41,6 +41,10 @@ struct Known {
 impl FaultCards {
     /// Reads the newest picture, once a frame. A new fault comes into sight.
     pub fn see(&mut self, picture: &Arc<ClusterSnapshot>) {
+        // A card needs the brokers' own events.
+        if picture.remote.is_some() {
+            return;
+        }
         if self.faults.see(picture) {
             self.keep(picture);
         }

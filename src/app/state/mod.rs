@@ -37,7 +37,7 @@ use super::query::undo;
 pub use super::query::undo::Undo;
 use crate::ids::{BrokerId, PartitionIndex, ProducerId, Time};
 use crate::inspect::{
-    BrowseQuery, ClusterSnapshot, CommandId, EventFilter, GroupSnapshot, ProduceOne,
+    BrowseQuery, ClusterSnapshot, Command, CommandId, EventFilter, GroupSnapshot, ProduceOne,
 };
 
 /// Something shown over the views.
@@ -87,6 +87,10 @@ pub enum Dialog {
     RemoveBroker(BrokerId),
     /// Whether this group shall be deleted with its offsets.
     DeleteGroup(String),
+    /// Asks for a name before [`UiState::held`] goes to the remote cluster with this bootstrap string.
+    Destroy(String),
+    /// Asks for how long a remote cluster may be changed.
+    Unlock,
     /// Whether what this group committed for a partition shall be forgotten.
     DeleteOffset(String, String, PartitionIndex),
     /// Whether the transaction of this transactional id shall be aborted.
@@ -114,6 +118,16 @@ pub enum BrokerTab {
     Settings,
     Connections,
     Files,
+}
+
+/// The tabs of a remote cluster's Cluster view.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ClusterTab {
+    Map,
+    Brokers,
+    Unhealthy,
+    Quorum,
+    Moves,
 }
 
 /// The tabs of the clients.
@@ -144,6 +158,10 @@ pub struct UiState {
     /// The broker whose page is open in the Cluster view; `None` is the picture of all.
     pub open_broker: Option<BrokerId>,
     pub broker_tab: BrokerTab,
+    /// Of a remote cluster; `None` until its size or the user has chosen one.
+    pub cluster_tab: Option<ClusterTab>,
+    /// Destructive commands that wait for [`Dialog::Destroy`].
+    pub held: Vec<Command>,
     pub clients_tab: ClientsTab,
     /// The group whose page is open in the Groups view; `None` is the list.
     pub open_group: Option<String>,

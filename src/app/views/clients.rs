@@ -66,6 +66,9 @@ impl View for Clients {
     }
 
     fn live(&self, scene: &Scene<'_>) -> String {
+        if scene.is_remote() {
+            return String::new();
+        }
         let picture = scene.picture;
         let listed = picture.connections.iter();
         let listed = listed.filter(|connection| !is_peer(picture, connection));
@@ -102,6 +105,13 @@ impl View for Clients {
         }
         producers(ui, scene);
         own_consumers(ui, scene);
+        if scene.is_remote() {
+            let sentence = "Kafka's protocol does not list connections. Consumers appear as members of their groups.";
+            if widgets::empty(ui, sentence, Some("Show groups")) {
+                scene.state.go_to(ViewKey::Groups);
+            }
+            return;
+        }
         let picture = scene.picture.clone();
         let groups = groups_of(&picture);
         let in_group = |connection: &ConnectionSnapshot| {
@@ -144,7 +154,16 @@ fn tabs(ui: &mut Ui, scene: &mut Scene<'_>) {
         (ClientsTab::Transactions, transactions),
         (ClientsTab::Doctor, doctor),
     ];
-    widgets::tabs(ui, &mut scene.state.clients_tab, &all);
+    // The doctor reads what klar's own brokers saw of a connection.
+    let all = if scene.is_remote() {
+        &all[..2]
+    } else {
+        &all[..]
+    };
+    if scene.is_remote() && scene.state.clients_tab == ClientsTab::Doctor {
+        scene.state.clients_tab = ClientsTab::Connections;
+    }
+    widgets::tabs(ui, &mut scene.state.clients_tab, all);
 }
 
 /// Connections as rows, in the rest of the space.

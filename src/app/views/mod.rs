@@ -7,8 +7,11 @@ use super::state::ViewKey;
 
 pub mod clients;
 pub mod cluster;
+pub mod connection;
 pub mod groups;
+mod log_dirs;
 mod ordering;
+mod partitions;
 pub mod start;
 pub mod storage;
 pub mod table;
@@ -23,6 +26,11 @@ pub trait View {
 
     /// Its name in the navigation.
     fn name(&self) -> &'static str;
+
+    /// Its name for the cluster that is shown.
+    fn name_in(&self, _scene: &Scene<'_>) -> &'static str {
+        self.name()
+    }
 
     /// The live number beside the name; empty for none.
     fn live(&self, scene: &Scene<'_>) -> String;

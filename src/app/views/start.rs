@@ -44,7 +44,18 @@ impl View for Start {
         "Show me"
     }
 
+    fn name_in(&self, scene: &Scene<'_>) -> &'static str {
+        if scene.is_remote() {
+            "Connection"
+        } else {
+            self.name()
+        }
+    }
+
     fn live(&self, scene: &Scene<'_>) -> String {
+        if scene.is_remote() {
+            return String::new();
+        }
         if scene.is_recording() {
             return "recording".to_owned();
         }
@@ -55,6 +66,9 @@ impl View for Start {
     }
 
     fn draw(&mut self, ui: &mut Ui, scene: &mut Scene<'_>) {
+        if let Some(remote) = scene.remote() {
+            return super::connection::draw(ui, scene, remote);
+        }
         if scene.is_recording() {
             recording(ui, scene);
             return;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use egui::{Align2, CornerRadius, Rect, Role, Sense, Stroke, Ui, WidgetInfo, pos2, vec2};
 
 use super::View;
+use super::log_dirs::{self, LogDirs};
 use crate::app::query::nothing::filtered;
 use crate::app::scene::Scene;
 use crate::app::state::{Dialog, Selection, ViewKey};
@@ -23,6 +24,7 @@ const NAME: f32 = 220.0;
 #[derive(Default)]
 pub struct Storage {
     filter: String,
+    remote: LogDirs,
 }
 
 /// One partition's log.
@@ -52,18 +54,32 @@ impl View for Storage {
     }
 
     fn live(&self, scene: &Scene<'_>) -> String {
+        if scene.is_remote() {
+            return log_dirs::total(scene.picture).unwrap_or_default();
+        }
         format::bytes(total(scene.picture))
     }
 
     fn draw(&mut self, ui: &mut Ui, scene: &mut Scene<'_>) {
+        let hint = if scene.is_remote() {
+            "Filter by topic"
+        } else {
+            "Filter by partition"
+        };
         ui.horizontal(|ui| {
             widgets::title(ui, "Storage");
             ui.add_space(space::S);
-            let field = widgets::search_field(ui, &mut self.filter, "Filter by partition", 240.0);
+            let field = widgets::search_field(ui, &mut self.filter, hint, 240.0);
             if std::mem::take(&mut scene.state.focus_filter) {
                 field.request_focus();
             }
         });
+        if scene.is_remote() {
+            if self.remote.draw(ui, scene, &self.filter) {
+                self.filter.clear();
+            }
+            return;
+        }
         where_it_lies(ui, scene);
         ui.add_space(space::S);
         let picture = scene.picture.clone();

@@ -348,6 +348,15 @@ fn row(
     filling.name
 }
 
+/// The leading columns that fit into a width; at least one.
+pub fn fitting(columns: &[Column], mut width: f32) -> &[Column] {
+    let fit = columns.iter().take_while(|column| {
+        width -= column.width + space::M;
+        width >= 0.0
+    });
+    &columns[..fit.count().max(1)]
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

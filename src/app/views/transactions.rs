@@ -128,7 +128,7 @@ fn cells(
 ) -> ([Cell; 7], String) {
     match line {
         Line::Open(open) => of_open(ui, picture, now, open),
-        Line::Idle(one) => of_idle(ui, now, one),
+        Line::Idle(one) => of_idle(ui, picture, now, one),
         Line::Ended(topic, ended) => of_ended(ui, producers, topic, ended),
     }
 }
@@ -161,10 +161,19 @@ fn of_open(ui: &Ui, picture: &ClusterSnapshot, now: Time, open: &Open<'_>) -> ([
     (cells, said)
 }
 
-fn of_idle(ui: &Ui, now: Time, one: &TransactionSnapshot) -> ([Cell; 7], String) {
+fn of_idle(
+    ui: &Ui,
+    picture: &ClusterSnapshot,
+    now: Time,
+    one: &TransactionSnapshot,
+) -> ([Cell; 7], String) {
     let muted = Theme::of(ui).muted;
     let state = state_word(one.state);
-    let ago = format::ago(now, one.since);
+    // A remote coordinator does not say when a transaction ended.
+    let ago = match picture.remote {
+        Some(_) => String::new(),
+        None => format::ago(now, one.since),
+    };
     let cells = [
         Cell::text(&one.id),
         Cell::text(state).color(muted),

@@ -288,3 +288,18 @@ fn muted_centered(ui: &mut Ui, text: &str) {
         RichText::new(text).font(theme::body()).color(color),
     ));
 }
+
+/// Draws a button of any kind. With a reason it is disabled, and its tooltip gives the reason.
+pub fn unless(
+    ui: &mut Ui,
+    why_not: Option<&str>,
+    button: fn(&mut Ui, &str) -> Response,
+    text: &str,
+) -> Response {
+    match why_not {
+        None => button(ui, text),
+        Some(why) => ui
+            .add_enabled(false, |ui: &mut Ui| button(ui, text))
+            .on_disabled_hover_text(why),
+    }
+}

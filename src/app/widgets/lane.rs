@@ -15,6 +15,7 @@ use super::{lane_bars, lane_cells};
 use crate::app::format::{counted, signed};
 use crate::app::query::keys::{RecordKeys, Shade};
 use crate::app::query::replicas::ReplicaRole;
+use crate::app::query::reported;
 use crate::ids::{Offset, PartitionIndex, ProducerId};
 use crate::inspect::{
     LANE_CELLS, Lane, LaneFocus, PICTURE_CELLS, PartitionSnapshot, TransactionOutcome,
@@ -537,6 +538,11 @@ pub fn describe(topic: &str, partitions: &[PartitionSnapshot]) -> String {
     let count = counted(partitions.len() as u64, "partition");
     let mut text = format!("Log lanes of {topic}, {count}.");
     for p in partitions.iter().take(CELL_ROWS) {
+        if !p.reported.is_everything() {
+            let _ = write!(text, " Partition {}: {}.", p.index, reported::offsets(p));
+            describe_replicas(&mut text, p);
+            continue;
+        }
         let _ = write!(
             text,
             " Partition {}: offsets {} to {}, high watermark {}, {}.",
@@ -558,12 +564,8 @@ fn describe_replicas(text: &mut String, p: &PartitionSnapshot) {
     }
     let replicas = p.replicas.iter().map(|replica| {
         let role = ReplicaRole::of(p, replica).word();
-        if replica.log_end >= Offset::ZERO {
-            format!(
-                "broker {} {role} to {}",
-                replica.broker,
-                signed(replica.log_end.0)
-            )
+        if let Some(end) = reported::log_end(p, replica.log_end) {
+            format!("broker {} {role} to {end}", replica.broker)
         } else {
             format!("broker {} {role}", replica.broker)
         }

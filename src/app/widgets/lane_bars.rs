@@ -7,8 +7,8 @@ use super::lane::{
     Canvas, Face, Form, HEAT_LEVELS, HeatGrid, Ink, Metrics, Plan, Row, anchor, snap,
 };
 use super::lane_parts::Placed;
-use crate::app::format::signed;
 use crate::app::query::replicas::{ReplicaRole, factor, is_thin};
+use crate::app::query::reported;
 use crate::inspect::TransactionOutcome;
 
 /// Plans one bar. Bars have no segment brackets, so it says they begin below the row.
@@ -65,7 +65,7 @@ pub(super) fn row(plan: &mut Plan, canvas: &Canvas<'_>, row: &Row<'_>, rect: Rec
         plan.text(
             pos2(numbers_at, rect.center().y),
             Align2::LEFT_CENTER,
-            signed(p.log_end.0),
+            reported::or_dash(reported::number(p.log_end.0)),
             Face::Mono,
         );
     }

@@ -160,6 +160,7 @@ fn strips(plan: &mut Plan, scale: &Scale<'_>, row: &Row<'_>, rect: Rect, parts: 
         let (start, end) = (replica.log_start.0, replica.log_end.0);
         let note = match role {
             ReplicaRole::Leader | ReplicaRole::InSync => None,
+            _ if !p.reported.is_everything() => Some(role.word().to_owned()),
             _ if end < 0 => Some(format!("{}: it has not told of its log", role.word())),
             _ if replica.from_files => {
                 Some(format!("{}, {} in its files", role.word(), signed(end)))
@@ -504,6 +505,7 @@ fn out_of_sight(plan: &mut Plan, scale: &Scale<'_>, row: &Row<'_>, parts: Parts)
     );
     if p.log_start == p.log_end {
         let text = match p.log_end.0 {
+            ..0 => "offsets not reported".to_owned(),
             0 => "no records yet".to_owned(),
             end => format!("no records left below {}", signed(end)),
         };

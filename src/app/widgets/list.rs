@@ -100,6 +100,13 @@ pub struct Keyed {
     pub opened: bool,
 }
 
+impl Keyed {
+    /// The row that was moved to or opened.
+    pub fn chosen(&self, current: Option<usize>) -> Option<usize> {
+        self.moved.or(current.filter(|_| self.opened))
+    }
+}
+
 /// Rows of one height, of which only the visible ones are drawn; `↑ ↓ Page Home End Enter` work while no
 /// control has the keyboard. `draw` draws one row of `height` across the width.
 pub fn rows(

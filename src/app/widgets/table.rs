@@ -4,6 +4,7 @@ use egui::{
     Align, Color32, CornerRadius, FontId, Rect, Response, Role, Sense, Ui, WidgetInfo, pos2, vec2,
 };
 
+use super::list::{Keyed, rows};
 use super::{elided, focus_ring, term};
 use crate::app::theme::{self, Theme, radius, size, space};
 
@@ -212,6 +213,45 @@ pub fn table_row(
         Some(whole) => response.on_hover_text(whole),
         None => response,
     }
+}
+
+/// A row's accessible name: each cell after its column's name.
+pub fn spoken(columns: &[Column], cells: &[Cell]) -> String {
+    let each = columns
+        .iter()
+        .zip(cells)
+        .map(|(column, cell)| format!("{} {}", column.name, cell.text));
+    each.collect::<Vec<_>>().join(", ")
+}
+
+/// A whole table that asks only for the cells in view. A click counts as a move, a double click as Enter.
+pub fn table(
+    ui: &mut Ui,
+    salt: &str,
+    columns: &[Column],
+    len: usize,
+    current: Option<usize>,
+    mut cells: impl FnMut(usize) -> Vec<Cell>,
+) -> Keyed {
+    table_header(ui, columns);
+    let mut clicked = None;
+    let keyed = rows(ui, salt, len, size::ROW, current, |ui, index| {
+        let cells = cells(index);
+        let row = table_row(
+            ui,
+            columns,
+            &cells,
+            current == Some(index),
+            &spoken(columns, &cells),
+        );
+        if row.clicked() {
+            clicked = Some(Keyed {
+                moved: Some(index),
+                opened: row.double_clicked(),
+            });
+        }
+    });
+    clicked.unwrap_or(keyed)
 }
 
 #[cfg(test)]

@@ -39,6 +39,8 @@ pub struct Recorder {
     held: bool,
     most_us: u64,
     most_bytes: usize,
+    /// A remote picture with this many topics exceeded the limit alone. Weighing each next one would stall the window.
+    too_many_topics: usize,
     discard: Discard,
 }
 
@@ -71,6 +73,7 @@ impl Recorder {
             held: false,
             most_us,
             most_bytes,
+            too_many_topics: usize::MAX,
             discard: Discard::default(),
         }
     }
@@ -147,7 +150,8 @@ impl Recorder {
         // What things came to stays in sight for as long as they rest.
         let next = self.waiting.front();
         let rests = next.is_none_or(|next| apart(one.seen, next.seen));
-        if self.held && self.kept.bytes() >= self.most_bytes {
+        let is_too_large = one.picture.topics.len() >= self.too_many_topics;
+        if is_too_large || self.held && self.kept.bytes() >= self.most_bytes {
             self.left_out = true;
         } else if keeps || near || is_due || rests || one.unseen_before {
             let unseen_before = one.unseen_before | std::mem::take(&mut self.left_out);
@@ -166,6 +170,9 @@ impl Recorder {
         let is_much = |kept: &Recording| !kept.is_empty() && kept.bytes() > self.most_bytes;
         while is_old(&self.kept) || is_much(&self.kept) {
             if let Some(oldest) = self.kept.pop() {
+                if self.kept.is_empty() && oldest.picture.remote.is_some() {
+                    self.too_many_topics = oldest.picture.topics.len();
+                }
                 self.discard.take(Old::Moment(oldest));
             }
         }

@@ -54,7 +54,7 @@ pub fn of_own(picture: &ClusterSnapshot) -> usize {
         &picture.producers,
         &picture.consumers,
         &picture.deleting,
-        (&picture.made, &picture.transfers),
+        (&picture.made, &picture.transfers, &picture.remote),
     ));
     size_of::<ClusterSnapshot>() + own + lists * size_of::<usize>()
 }

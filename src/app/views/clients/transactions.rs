@@ -4,27 +4,37 @@ use egui::Ui;
 
 use crate::app::actions::help;
 use crate::app::query::nothing::{filtered, no_transactions};
-use crate::app::query::transactions::{Trouble, open};
+use crate::app::query::reported;
+use crate::app::query::transactions::Trouble;
 use crate::app::scene::Scene;
 use crate::app::views::transactions::{Line, table};
 use crate::app::widgets;
+use crate::inspect::Fact;
 
 /// How many nobody will end.
 pub fn hanging(scene: &Scene<'_>) -> usize {
-    let open = open(scene.picture, scene.now).into_iter();
+    let open = scene.open_transactions().into_iter();
     open.filter(|one| one.trouble == Some(Trouble::Hangs))
         .count()
 }
 
 /// Draws those that have a text in what is known of them; true when the filter is to be cleared.
 pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, wanted: &str) -> bool {
+    scene.sight(|sight| sight.transactions = true);
     let picture = std::sync::Arc::clone(scene.picture);
-    let under_way = open(&picture, scene.now).into_iter().map(Line::Open);
+    let under_way = scene.open_transactions().into_iter().map(Line::Open);
     let others = picture.transactions.iter().map(AsRef::as_ref);
     let idle = others
         .filter(|one| !one.state.is_under_way())
         .map(Line::Idle);
     let mut lines: Vec<Line<'_>> = under_way.chain(idle).collect();
+    if lines.is_empty() && scene.is_remote() {
+        return widgets::empty(
+            ui,
+            &reported::none_visible(&picture, Fact::Transactions),
+            None,
+        );
+    }
     if lines.is_empty() {
         let none = no_transactions(&picture, None);
         let can = help::can(scene, &none.helps);

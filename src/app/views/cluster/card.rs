@@ -67,6 +67,7 @@ impl Card<'_> {
         // What does not run is told by its edge, too.
         let edge = match &self.broker.state {
             BrokerState::Killed | BrokerState::Crashed { .. } => theme.bad,
+            BrokerState::Stopped if scene.is_remote() => theme.bad,
             BrokerState::Stopped => theme.faint,
             _ => theme.warning,
         };

@@ -11,6 +11,7 @@ use crate::app::format;
 use crate::app::query::consumers;
 use crate::app::query::groups::{lag_total, state_words};
 use crate::app::query::replicas::brokers;
+use crate::app::query::reported;
 use crate::app::scene::Scene;
 use crate::app::state::Selection;
 use crate::app::theme::{Theme, cluster as measure};
@@ -31,7 +32,7 @@ enum Reader<'a> {
 impl<'a> Reader<'a> {
     fn is_reading(&self) -> bool {
         match self {
-            Reader::Group(group) => !group.members.is_empty(),
+            Reader::Group(group) => !group.members.is_empty() || group.state == "Stable",
             Reader::Alone(_) => true,
         }
     }
@@ -94,6 +95,11 @@ pub fn draw(ui: &Ui, scene: &mut Scene<'_>, side: Rect, cards: &Cards<'_, '_>) {
     }
     let theme = Theme::of(ui);
     let shown = all.iter().take(places.len());
+    for reader in shown.clone() {
+        if let Reader::Group(group) = reader {
+            scene.sight_group(&group.group);
+        }
+    }
     let ends = shown.map(|reader| end(scene, &picture, reader, theme));
     let ends: Vec<End<'_>> = ends.collect();
     cards.connect(ui, scene, &ends, &places, all.len());
@@ -115,7 +121,7 @@ fn end<'a>(
         Reader::Group(group) => (
             group.group.clone(),
             Selection::Group(group.group.clone()),
-            group_does(group),
+            group_does(picture, group),
         ),
         Reader::Alone(consumer) => (
             format!("Consumer {}", consumer.id),
@@ -128,7 +134,7 @@ fn end<'a>(
             let trend = scene.history.groups().trend(&group.group);
             (
                 format!("Group {name}"),
-                Some(lag_total(group, picture)),
+                reported::has_lag(picture, group).then(|| lag_total(group, picture)),
                 trend,
             )
         }
@@ -187,7 +193,10 @@ fn wires<'a>(
 }
 
 /// What a group does, at length and shorter.
-fn group_does(group: &GroupSnapshot) -> Vec<String> {
+fn group_does(picture: &ClusterSnapshot, group: &GroupSnapshot) -> Vec<String> {
+    if !reported::is_described(picture, group) {
+        return vec![state_words(&group.state)];
+    }
     if group.orphaned {
         return vec!["no coordinator".to_owned()];
     }

@@ -9,8 +9,10 @@ use super::card::Card;
 use super::rows::Row;
 use super::state_mark;
 use crate::app::actions::faults::perform;
+use crate::app::inspector::remote::state_ink;
 use crate::app::query::faults;
 use crate::app::query::replicas::{ReplicaRole, ended_at, is_up, state_word};
+use crate::app::query::reported;
 use crate::app::query::words;
 use crate::app::scene::Scene;
 use crate::app::state::Selection;
@@ -52,7 +54,9 @@ impl Card<'_> {
         mark(ui, broker);
         widgets::heading(ui, &format!("Broker {}", broker.id));
         let port = egui::RichText::new(format!(":{}", broker.port)).font(theme::mono_small());
-        ui.add(egui::Label::new(port.color(theme.muted)));
+        if !scene.is_remote() {
+            ui.add(egui::Label::new(port.color(theme.muted)));
+        }
         role(ui, scene, broker, self.rect.width() >= measure::NOTES_FROM);
         state(ui, scene, broker, |ui, scene| self.button(ui, scene));
     }
@@ -135,6 +139,20 @@ fn state_words(
     broker: &BrokerSnapshot,
     theme: &Theme,
 ) -> ([String; 3], egui::Color32) {
+    if scene.is_remote() {
+        let word = reported::broker_word(scene.picture, broker).to_owned();
+        if !is_up(&broker.state) || reported::is_unreachable(scene.picture, broker) {
+            return (
+                [word.clone(), word.clone(), word],
+                state_ink(scene.picture, broker, theme),
+            );
+        }
+        // The broker's page has the address on its own line.
+        let address = reported::address(broker)
+            .filter(|_| scene.state.open_broker.is_none())
+            .unwrap_or_default();
+        return ([address.clone(), address.clone(), address], theme.muted);
+    }
     let fenced = broker.registration.is_some_and(|one| one.fenced);
     let stopping = broker
         .registration
@@ -182,14 +200,14 @@ fn describe(
     let mut parts = vec![format!(
         "Broker {} in the cluster: {}",
         broker.id,
-        state_word(&broker.state)
+        reported::broker_word(picture, broker)
     )];
     if !is_up(&broker.state)
         && let Some(time) = ended_at(picture, broker.id)
     {
         parts.push(format::ago(now, time));
     }
-    if broker.registration.is_some_and(|one| one.fenced) {
+    if picture.remote.is_none() && broker.registration.is_some_and(|one| one.fenced) {
         parts.push("fenced".to_owned());
     }
     if picture.controller == Some(broker.id) {

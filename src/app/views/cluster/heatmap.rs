@@ -95,11 +95,10 @@ pub fn draw(card: &Card<'_>, ui: &Ui, scene: &mut Scene<'_>, grid: &Grid) {
     keys(card, ui, scene, &tiles, &response);
     if let Some(row) = hit.map(|nth| &card.rows[nth]) {
         card.chosen(scene, row, &response);
-        let text = format!(
-            "{}, {} on disk",
-            row.sentence(card.passed_ms),
-            format::bytes(log_bytes(row))
-        );
+        let mut text = row.sentence(card.passed_ms);
+        if row.replica.size.is_some() || !scene.is_remote() {
+            text.push_str(&format!(", {} on disk", format::bytes(log_bytes(row))));
+        }
         response.on_hover_text_at_pointer(text);
     }
 }

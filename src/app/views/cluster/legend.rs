@@ -20,6 +20,8 @@ const HEATS: usize = 5;
 /// What there is to explain.
 pub struct Legend {
     pub detail: Detail,
+    /// A remote cluster shows neither requests nor records above the high watermark.
+    pub is_remote: bool,
     /// There are several brokers.
     pub several: bool,
     /// A replica is on its way to another broker.
@@ -40,7 +42,8 @@ impl Legend {
             self.marks(ui);
             if self.full {
                 entry(ui, FULL);
-            } else if self.several && ui.available_width() > 2.0 * measure::NOTE {
+            } else if self.several && !self.is_remote && ui.available_width() > 2.0 * measure::NOTE
+            {
                 request(ui, false);
                 entry(ui, "request");
                 request(ui, true);
@@ -84,6 +87,9 @@ impl Legend {
             Detail::Heatmap(_) => return self.heat(ui),
         };
         for (mark, text) in marks {
+            if self.is_remote && matches!(mark, Mark::Waiting | Mark::Hatched) {
+                continue;
+            }
             if ui.available_width() < measure::NOTE + lane_paint::mark_size(*mark).x {
                 return;
             }
@@ -99,6 +105,9 @@ impl Legend {
 
     /// From an empty log to the largest.
     fn heat(&self, ui: &mut Ui) {
+        if self.is_remote && self.largest == 0 {
+            return entry(ui, "no sizes reported");
+        }
         let theme = Theme::of(ui);
         let [width, height] = measure::TILE_LEGEND;
         let levels = HEATS as f32;

@@ -11,9 +11,9 @@ use super::View;
 use super::topics::stepped;
 use crate::app::format;
 use crate::app::input::steady;
-use crate::app::query::internal;
 use crate::app::query::nothing::filtered;
 use crate::app::query::replicas::ReplicaRole;
+use crate::app::query::reported;
 use crate::app::scene::Scene;
 use crate::app::state::{Dialog, Selection, ViewKey};
 use crate::app::theme::{self, Theme, cluster as measure, size, space};
@@ -38,6 +38,7 @@ mod legend;
 mod lost;
 mod marks;
 mod metrics;
+mod remote;
 mod rows;
 pub mod state_mark;
 mod tiles;
@@ -48,7 +49,6 @@ use ends::Cards;
 use layout::{Detail, Layout, Sides};
 use rows::Row;
 
-const NO_TOPICS: &str = "No topics yet: one is made when a client writes.";
 /// Height of the legend below the picture.
 const LEGEND: f32 = size::CONTROL;
 
@@ -75,6 +75,7 @@ impl View for Cluster {
     fn draw(&mut self, ui: &mut Ui, scene: &mut Scene<'_>) {
         match open_broker(scene) {
             Some(broker) => self.page.draw(ui, scene, &broker),
+            None if scene.is_remote() => self.remote(ui, scene),
             None => self.picture(ui, scene),
         }
     }
@@ -94,18 +95,9 @@ impl Cluster {
     /// All brokers at once.
     fn picture(&mut self, ui: &mut Ui, scene: &mut Scene<'_>) {
         // An audience is shown the picture, not what can be done to it.
-        let presents = scene.state.presenting.is_on;
-        if !presents {
-            self.head(ui, scene);
+        if !scene.is_remote() {
+            self.above(ui, scene);
         }
-        steady::height(ui, "above the cluster", |ui| {
-            ui.scope(|ui| {
-                ui.spacing_mut().item_spacing.y = space::XS;
-                if !presents {
-                    metrics::draw(ui, scene);
-                }
-            });
-        });
         ui.add_space(space::S);
         step(scene);
         let picture = scene.picture.clone();
@@ -125,7 +117,9 @@ impl Cluster {
         let passed_ms = scene.now.since_us(picture.time) / 1_000;
         let counts = wires::Counts::beside(&layout.cards);
         Cards::new(&layout, &rows, &counts).surround(ui, scene, &sides);
-        wires::draw(ui, scene, &layout, sides.have_groups(), &counts);
+        if !scene.is_remote() {
+            wires::draw(ui, scene, &layout, sides.have_groups(), &counts);
+        }
         for (broker, rect) in picture.brokers.iter().zip(&layout.cards) {
             let card = Card {
                 broker,
@@ -152,6 +146,7 @@ impl Cluster {
         let moving = shown.any(|row| row.role == ReplicaRole::Adding);
         let legend = legend::Legend {
             detail: layout.fit.detail,
+            is_remote: scene.is_remote(),
             several,
             moving,
             largest,
@@ -161,6 +156,22 @@ impl Cluster {
         fault_card::draw(ui, scene, below);
         let whole = Rect::from_min_max(sides.clients.min, below.max);
         ui.allocate_rect(whole, Sense::hover());
+    }
+
+    /// The title and the metrics of klar's own cluster.
+    fn above(&mut self, ui: &mut Ui, scene: &mut Scene<'_>) {
+        let presents = scene.state.presenting.is_on;
+        if !presents {
+            self.head(ui, scene, "Filter by topic");
+        }
+        steady::height(ui, "above the cluster", |ui| {
+            ui.scope(|ui| {
+                ui.spacing_mut().item_spacing.y = space::XS;
+                if !presents {
+                    metrics::draw(ui, scene);
+                }
+            });
+        });
     }
 }
 
@@ -197,19 +208,17 @@ fn step(scene: &mut Scene<'_>) {
 }
 
 impl Cluster {
-    fn head(&mut self, ui: &mut Ui, scene: &mut Scene<'_>) {
+    fn head(&mut self, ui: &mut Ui, scene: &mut Scene<'_>, hint: &str) {
         ui.horizontal(|ui| {
             widgets::title(ui, "Cluster");
             ui.add_space(space::S);
             let [least, most] = measure::FILTER;
             let width = (ui.available_width() / 5.0).clamp(least, most);
-            let field = widgets::search_field(ui, &mut self.filter, "Filter by topic", width);
+            let field = widgets::search_field(ui, &mut self.filter, hint, width);
             if std::mem::take(&mut scene.state.focus_filter) {
                 field.request_focus();
             }
-            let picture = scene.picture.clone();
-            let topics = internal::topics(&picture, false).count();
-            let partitions = internal::partitions(&picture, false).count();
+            let (topics, partitions) = (scene.census().topics, scene.census().partitions);
             let words = format!(
                 "{} · {}",
                 format::counted(topics as u64, "topic"),
@@ -264,7 +273,7 @@ impl Cluster {
             return;
         }
         let can = scene.abilities.change_topics.then_some("Create topic");
-        if widgets::empty(ui, NO_TOPICS, can) {
+        if widgets::empty(ui, &reported::no_topics(scene.picture), can) {
             scene.state.dialog = Some(Dialog::CreateTopic);
         }
     }
@@ -272,6 +281,16 @@ impl Cluster {
 
 /// Asks the next pictures for the records that are drawn.
 fn look_at(scene: &mut Scene<'_>, rows: &BTreeMap<BrokerId, Vec<Row<'_>>>, layout: &Layout) {
+    if scene.is_remote() {
+        let names = rows
+            .values()
+            .flat_map(|rows| rows.chunk_by(|a, b| a.topic == b.topic));
+        match layout.fit.detail {
+            // A heatmap shows sizes and no offsets.
+            Detail::Heatmap(_) => scene.sight(|sight| sight.sizes = true),
+            _ => names.for_each(|rows| scene.sight_topic(rows[0].topic)),
+        }
+    }
     if layout.fit.detail != Detail::Cells {
         return;
     }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::app::format::{duration_ms, signed};
 use crate::app::query::moves::Progress;
 use crate::app::query::replicas::{ReplicaRole, behind, factor, is_thin, min_in_sync};
+use crate::app::query::reported;
 use crate::ids::{BrokerId, Offset};
 use crate::inspect::{PartitionSnapshot, ReplicaSnapshot, TopicSnapshot};
 
@@ -89,6 +90,9 @@ impl Row<'_> {
 
     /// The log end, as far as the broker told.
     pub fn end(&self) -> String {
+        if !self.partition.reported.is_everything() {
+            return reported::or_dash(reported::log_end(self.partition, self.log_end()));
+        }
         if self.log_end() >= Offset::ZERO {
             signed(self.log_end().0)
         } else {
@@ -173,14 +177,16 @@ impl Row<'_> {
         )];
         if self.log_end() >= Offset::ZERO {
             parts.push(format!("log end {}", self.end()))
-        } else {
+        } else if p.reported.is_everything() {
             parts.push("it has not told of its log".to_owned())
         }
         if self.high_watermark() >= Offset::ZERO {
             let hw = signed(self.high_watermark().0);
             parts.push(format!("high watermark {hw}"));
         }
-        parts.push(format!("leader epoch {}", p.leader_epoch));
+        if p.leader_epoch.0 >= 0 {
+            parts.push(format!("leader epoch {}", p.leader_epoch));
+        }
         if self.role != ReplicaRole::Leader
             && let Some(lacks) = behind(p, self.replica).filter(|lacks| *lacks != 0)
         {

@@ -8,6 +8,7 @@ use super::{lag_chart, matrix};
 use crate::app::actions::help;
 use crate::app::query::groups::{idle_sentence, member_names, partitions};
 use crate::app::query::nothing::{Help, Nothing, all_read, no_offsets};
+use crate::app::query::reported;
 use crate::app::scene::Scene;
 use crate::app::state::Selection;
 use crate::app::theme::{group as measure, space};
@@ -26,6 +27,9 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, group: &Arc<GroupSnapshot>) {
     let names = member_names(group);
     let whole = ui.available_height();
     walk(scene, group);
+    for of_topic in shown.chunk_by(|a, b| a.topic == b.topic) {
+        scene.sight_topic(of_topic[0].topic);
+    }
     if group.members.is_empty() {
         let reason = match shown.is_empty() {
             true => no_offsets(&picture, group),
@@ -44,7 +48,9 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, group: &Arc<GroupSnapshot>) {
     if let Some(sentence) = idle_sentence(group, &picture, &names) {
         ui.add_space(space::S);
         widgets::paragraph(ui, &sentence);
-    } else if let Some(reason) = all_read(&picture, group).filter(|_| is_quiet(scene, &shown)) {
+    } else if let Some(reason) = all_read(&picture, group)
+        .filter(|_| reported::has_lag(&picture, group) && is_quiet(scene, &shown))
+    {
         ui.add_space(space::S);
         if widgets::nothing_in_short(ui, &reason, scene.abilities.change_topics) {
             scene.state.open_reset_to_start(&group.group);
@@ -71,7 +77,9 @@ fn is_quiet(scene: &Scene<'_>, shown: &[GroupLag<'_>]) -> bool {
     let mut topics = shown.chunk_by(|a, b| a.topic == b.topic);
     topics.all(|of_topic| {
         let topic = scene.topic(of_topic[0].topic);
-        topic.is_none_or(|topic| scene.topic_rate(&topic).0 == 0.0)
+        topic.is_none_or(|topic| {
+            scene.written(&topic).is_some() && scene.topic_rate(&topic).0 == 0.0
+        })
     })
 }
 

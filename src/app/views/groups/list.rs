@@ -11,14 +11,15 @@ use crate::app::format;
 use crate::app::history::{Sample, Trend};
 use crate::app::query::groups::{kind_word, lag_total, state_words};
 use crate::app::query::nothing::filtered;
+use crate::app::query::reported;
 use crate::app::scene::Scene;
 use crate::app::state::{Dialog, Selection};
 use crate::app::theme::{self, Theme, space};
 use crate::app::views::ordering::OrderedFor;
 use crate::app::views::table::{self, Column};
 use crate::app::views::topics::stepped;
-use crate::app::widgets::{empty, muted, nothing, search_field, title};
-use crate::inspect::GroupSnapshot;
+use crate::app::widgets::{empty, muted, nothing, search_field, small_wrapped, title};
+use crate::inspect::{Fact, GroupSnapshot};
 
 /// Points of the small curve.
 const CURVE_POINTS: usize = 48;
@@ -64,6 +65,14 @@ impl GroupList {
     pub fn draw(&mut self, ui: &mut Ui, scene: &mut Scene<'_>) {
         self.reorder(ui, scene);
         self.head(ui, scene);
+        if scene.picture.groups.is_empty() && scene.is_remote() {
+            empty(
+                ui,
+                &reported::none_visible(scene.picture, Fact::Groups),
+                None,
+            );
+            return;
+        }
         if scene.picture.groups.is_empty() {
             let sentence =
                 "No consumer groups yet: one is there once a client joins it or commits an offset.";
@@ -72,6 +81,15 @@ impl GroupList {
                 scene.state.dialog = Some(Dialog::Connect);
             }
             return;
+        }
+        let is_partial = scene
+            .remote()
+            .is_some_and(|remote| remote.described.len() < scene.picture.groups.len());
+        if is_partial && (BY_MEMBERS..=BY_TREND).contains(&self.sort) {
+            small_wrapped(
+                ui,
+                "klar reads members and lag only for groups in view. The others come last.",
+            );
         }
         let sorted = Some((self.sort, self.descending));
         if let Some(column) = table::header(ui, &COLUMNS, sorted) {
@@ -139,6 +157,7 @@ impl GroupList {
         let theme = Theme::of(ui);
         let clicked = table::rows(ui, "groups", &rows, |index, cells| {
             let name = &self.ordered[index];
+            scene.sight_group(name);
             match picture.group(name) {
                 Some(group) => row(cells, scene, theme, group),
                 None => cells.text("(deleted)", theme::body(), theme.muted),
@@ -166,6 +185,9 @@ impl GroupList {
         order(&mut kept, scene, asked.sort);
         if asked.descending {
             kept.reverse();
+        }
+        if (BY_MEMBERS..=BY_TREND).contains(&asked.sort) {
+            kept.sort_by_key(|group| !reported::is_described(scene.picture, group));
         }
         self.ordered = kept.iter().map(|group| group.group.clone()).collect();
     }
@@ -209,7 +231,7 @@ fn row(cells: &mut table::Cells<'_>, scene: &Scene<'_>, theme: &Theme, group: &G
     let ink = match group.state.as_str() {
         _ if group.orphaned => theme.bad,
         "Stable" => theme.ok,
-        "Empty" | "Dead" => theme.muted,
+        "Empty" | "Dead" | "" => theme.muted,
         _ => theme.warning,
     };
     let state = if group.orphaned {
@@ -220,13 +242,18 @@ fn row(cells: &mut table::Cells<'_>, scene: &Scene<'_>, theme: &Theme, group: &G
     cells.text(&state, theme::body(), ink);
     cells.text(&group.assignor, theme::body(), theme.muted);
     match group.members.len() {
+        _ if !reported::is_described(scene.picture, group) => cells.mono_muted(reported::DASH),
         0 => cells.mono_muted("0"),
         some => cells.mono(&format::count(some as u64)),
     }
     let lag = lag_total(group, scene.picture);
     let trend = history.trend(&group.group);
     let ink = lag_ink(theme, lag, trend);
-    cells.text(&format::signed(lag), theme::mono(), ink);
+    cells.text(
+        &reported::or_dash(reported::lag(scene.picture, group)),
+        theme::mono(),
+        ink,
+    );
     let numbers = curve(history.totals(&group.group));
     cells.curve(&numbers, trend_word(trend), ink);
     let broker = format!("broker {}", group.coordinator);

@@ -12,6 +12,7 @@ use egui::{
 use crate::app::format;
 use crate::app::history::Trend;
 use crate::app::query::groups::member_facts;
+use crate::app::query::reported;
 use crate::app::scene::Scene;
 use crate::app::state::Selection;
 use crate::app::theme::{self, Theme, group as measure, radius, size, space};
@@ -373,7 +374,9 @@ impl Matrix<'_> {
         let response = ui.interact(rect, id, Sense::click());
         let history = scene.history.groups();
         let rate = history.rate(&self.group.group, lag.topic, lag.partition);
-        let rate = rate.map(format::rate).unwrap_or_default();
+        let rate = rate
+            .map(|rate| format!("{}{}", reported::about(scene.picture), format::rate(rate)))
+            .unwrap_or_default();
         let says = self.says(lag, row, &rate);
         response.widget_info(|| WidgetInfo::selected(Role::ListBoxOption, true, selected, &says));
         let stroke = if selected || response.has_focus() {

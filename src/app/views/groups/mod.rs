@@ -7,8 +7,10 @@ use egui::Ui;
 
 use super::View;
 use crate::app::format;
+use crate::app::query::reported;
 use crate::app::scene::Scene;
 use crate::app::state::ViewKey;
+use crate::inspect::Fact;
 
 mod assignment;
 mod bands;
@@ -37,6 +39,11 @@ impl View for Groups {
     }
 
     fn live(&self, scene: &Scene<'_>) -> String {
+        if scene.picture.groups.is_empty()
+            && reported::absent(scene.picture, Fact::Groups).is_some()
+        {
+            return String::new();
+        }
         format::count(scene.picture.groups.len() as u64)
     }
 

@@ -52,6 +52,18 @@ static TRANSACTIONAL: [Column; 9] = [
     COMMITTED_AT,
 ];
 
+/// A remote cluster does not report when an offset was committed, and its offsets run into billions.
+static REMOTE: [Column; 8] = [
+    PARTITION,
+    Column::numbers("committed", 104.0),
+    Column::numbers("high watermark", 104.0),
+    Column::numbers("lag", 80.0),
+    TO_RECEIVE,
+    BEHIND,
+    OWNER,
+    METADATA,
+];
+
 pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, group: &Arc<GroupSnapshot>) {
     let picture = Arc::clone(scene.picture);
     let shown = partitions(group, &picture);
@@ -71,8 +83,11 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, group: &Arc<GroupSnapshot>) {
         selected = Some(next);
         select(scene, &shown[next]);
     }
-    let transactional = commits_in_transactions(ui, group);
-    let columns = match transactional {
+    let transactional = !scene.is_remote() && commits_in_transactions(ui, group);
+    let columns: &[Column] = match transactional {
+        _ if scene.is_remote() => {
+            table::fitting(&REMOTE, ui.available_width() - theme::size::FIELD_NUMBER)
+        }
         true => &TRANSACTIONAL,
         false => &COLUMNS,
     };
@@ -164,7 +179,9 @@ fn row(
     }
     match group.offset(lag.topic, lag.partition) {
         Some(offset) => {
-            cells.mono_muted(&format::short_moment(scene.now, offset.at.as_ms()));
+            if !scene.is_remote() {
+                cells.mono_muted(&format::short_moment(scene.now, offset.at.as_ms()));
+            }
             cells.text(&offset.metadata, theme::body(), theme.muted);
         }
         None => {

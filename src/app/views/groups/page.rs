@@ -7,17 +7,21 @@ use egui::{Align, Layout, Ui};
 use super::{assignment, offsets, rebalances};
 use crate::app::actions::groups::selected_offset;
 use crate::app::query::groups::{can_join, facts, rebalance_delay};
+use crate::app::query::reported;
 use crate::app::scene::Scene;
 use crate::app::state::{Dialog, GroupTab};
 use crate::app::theme::{self, Theme, space};
-use crate::app::widgets::{badge, button, danger_button, elided, primary_button, tabs};
-use crate::inspect::{GroupSnapshot, GroupType};
+use crate::app::widgets::{
+    badge, button, danger_button, elided, empty, primary_button, small_wrapped, tabs, unless,
+};
+use crate::inspect::{Fact, GroupSnapshot, GroupType};
 
 /// Kafka's own delay of a group's first rebalance, milliseconds.
 const KAFKA_DELAY_MS: &str = "3000";
 
 /// Draws the page into the rest of the space.
 pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, group: &Arc<GroupSnapshot>) {
+    scene.sight_group(&group.group);
     head(ui, scene, group);
     let told = scene.history.groups().rebalances(&group.group).count();
     let rebalances = match told {
@@ -40,6 +44,17 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, group: &Arc<GroupSnapshot>) {
     let bottom = line.response.rect.bottom();
     ui.painter().hline(across, bottom, Theme::of(ui).hairline());
     ui.add_space(space::XS);
+    if !reported::is_described(scene.picture, group) {
+        empty(ui, &reported::missing(scene.picture, Fact::Groups), None);
+        return;
+    }
+    if let Some(sentence) = reported::left_out(scene.picture, group) {
+        small_wrapped(ui, &sentence);
+        // The tabs would say that nothing is committed.
+        if group.lags(scene.picture).is_empty() {
+            return;
+        }
+    }
     match scene.state.group_tab {
         GroupTab::Assignment => assignment::draw(ui, scene, group),
         GroupTab::Offsets => offsets::draw(ui, scene, group),
@@ -80,23 +95,29 @@ fn head(ui: &mut Ui, scene: &mut Scene<'_>, group: &Arc<GroupSnapshot>) {
 
 /// The page's buttons, from the right.
 fn actions(ui: &mut Ui, scene: &mut Scene<'_>, group: &Arc<GroupSnapshot>) {
-    if !scene.abilities.change_topics {
+    if !scene.shows_changes() {
         return;
     }
-    if primary_button(ui, "Reset offsets").clicked() {
+    if unless(ui, scene.locked(), primary_button, "Reset offsets").clicked() {
         scene.state.open_reset(&group.group);
     }
-    if can_join(group) && button(ui, "Add a member").clicked() {
+    if can_join(group) && unless(ui, scene.locked(), button, "Add a member").clicked() {
         scene.state.add_member(group);
     }
     ui.menu_button("More", |ui| {
         if let Some((topic, index)) = selected_offset(scene, group)
-            && danger_button(ui, &format!("Delete offset of {topic}-{index}")).clicked()
+            && unless(
+                ui,
+                scene.locked(),
+                danger_button,
+                &format!("Delete offset of {topic}-{index}"),
+            )
+            .clicked()
         {
             scene.state.dialog = Some(Dialog::DeleteOffset(group.group.clone(), topic, index));
             ui.close();
         }
-        if danger_button(ui, "Delete group").clicked() {
+        if unless(ui, scene.locked(), danger_button, "Delete group").clicked() {
             scene.state.dialog = Some(Dialog::DeleteGroup(group.group.clone()));
             ui.close();
         }

@@ -8,6 +8,7 @@ use super::bands;
 use crate::app::format;
 use crate::app::history::Rebalance;
 use crate::app::query::groups::can_join;
+use crate::app::query::reported;
 use crate::app::scene::Scene;
 use crate::app::theme::{self, Theme, space};
 use crate::app::views::table::{self, Column};
@@ -29,7 +30,14 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, group: &Arc<GroupSnapshot>) {
     let history = scene.history.groups();
     let all: Vec<&Rebalance> = history.rebalances(&group.group).collect();
     if all.is_empty() && history.owners(&group.group).next().is_none() {
-        let sentence = "No rebalance since the window opened, and none among the events. A new member causes one.";
+        let sentence = match scene.is_remote() {
+            true => {
+                "klar has noticed no rebalance. It misses those that end between two of its requests."
+            }
+            false => {
+                "No rebalance since the window opened, and none among the events. A new member causes one."
+            }
+        };
         let can = scene.abilities.produce && can_join(group);
         if widgets::empty(ui, sentence, can.then_some("Join this group")) {
             scene.state.add_member(group);
@@ -51,6 +59,9 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, group: &Arc<GroupSnapshot>) {
     table::rows(ui, ("rebalances", &group.group), &rows, |index, cells| {
         // The newest first.
         let one = all[all.len() - 1 - index];
+        if scene.is_remote() {
+            return noticed(cells, scene, one, theme);
+        }
         cells.mono(&format::short_moment(scene.now, one.began.as_ms()));
         match one.ended {
             Some(ended) => cells.mono(&format::milliseconds(ended.since_us(one.began))),
@@ -60,4 +71,22 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, group: &Arc<GroupSnapshot>) {
         cells.mono(&format::count(u64::from(one.members)));
         cells.text(&one.cause, theme::body(), theme.text);
     });
+}
+
+/// A rebalance of a remote group, whose times klar knows only from polling.
+fn noticed(cells: &mut table::Cells<'_>, scene: &Scene<'_>, one: &Rebalance, theme: &Theme) {
+    cells.mono(&format!(
+        "≈ {}",
+        format::short_moment(scene.now, one.began.as_ms())
+    ));
+    match one.ended.map(|ended| ended.since_us(one.began)) {
+        Some(0) => cells.mono_muted(reported::DASH),
+        Some(us) => cells.mono(&format!("≈ {} s", us.div_ceil(1_000_000))),
+        None => cells.text("goes on", theme::body(), theme.warning),
+    }
+    cells.mono(&reported::or_dash(reported::number(one.generation)));
+    cells.mono(&reported::or_dash(
+        (one.members > 0).then(|| format::count(one.members.into())),
+    ));
+    cells.text(reported::UNKNOWN, theme::body(), theme.muted);
 }

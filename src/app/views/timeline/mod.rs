@@ -147,6 +147,14 @@ impl Timeline {
     fn nothing(&self, ui: &mut Ui, scene: &mut Scene<'_>) {
         let filter = &scene.state.timeline;
         let all = format::counted(scene.picture.events.len() as u64, "event");
+        if scene.picture.events.is_empty() && scene.is_remote() {
+            widgets::empty(
+                ui,
+                "klar has noticed no change since it opened this cluster.",
+                None,
+            );
+            return;
+        }
         if scene.picture.events.is_empty() {
             if widgets::empty(ui, "Nothing has happened yet.", Some("See how to begin")) {
                 scene.state.go_to(ViewKey::Start);
@@ -224,7 +232,12 @@ impl Line {
         } else {
             (format::date_time(ms), MOMENT[0])
         };
-        let several = scene.picture.brokers.len() > 1;
+        // klar polls a remote cluster, so milliseconds would claim too much.
+        let time = match time.rsplit_once('.').filter(|_| scene.is_remote()) {
+            Some((seconds, _)) => format!("≈ {seconds}"),
+            None => time,
+        };
+        let several = scene.picture.brokers.len() > 1 && !scene.is_remote();
         Line {
             time,
             moment,

@@ -4,12 +4,15 @@ use std::sync::Arc;
 
 use egui::{Key, ScrollArea, Ui, vec2};
 
+use crate::app::format;
+use crate::app::query::reported;
 use crate::app::scene::Scene;
 use crate::app::theme::{self, Theme, size, space};
 use crate::app::widgets::{
     button, divider, empty, link, mono, name_cell, primary_button, search_field, small, text_field,
+    unless,
 };
-use crate::inspect::{Command, ConfigValue, TopicSnapshot};
+use crate::inspect::{Command, ConfigValue, Fact, TopicSnapshot};
 
 /// The filter and the setting being changed.
 #[derive(Default)]
@@ -33,21 +36,17 @@ fn listed<'a>(configs: &'a [ConfigValue], filter: &str, only_set: bool) -> Vec<&
     listed
 }
 
-/// A value as people read it, when that differs from the number.
-fn in_words(name: &str, value: &str) -> Option<String> {
-    let number: u64 = value.parse().ok()?;
-    if name.ends_with(".ms") && number >= 1_000 && number < i64::MAX as u64 {
-        return Some(crate::app::format::duration_ms(number));
-    }
-    if name.ends_with(".bytes") && number >= 1_024 {
-        return Some(crate::app::format::bytes(number));
-    }
-    None
-}
-
 impl ConfigTab {
     /// Draws the tab into the rest of the space.
     pub fn draw(&mut self, ui: &mut Ui, scene: &mut Scene<'_>, topic: &Arc<TopicSnapshot>) {
+        if scene.is_remote() && topic.configs.is_empty() {
+            empty(
+                ui,
+                &reported::missing(scene.picture, Fact::TopicSettings),
+                None,
+            );
+            return;
+        }
         ui.horizontal(|ui| {
             let field = search_field(ui, &mut self.filter, "Filter settings", size::FILTER);
             if std::mem::take(&mut scene.state.focus_filter) {
@@ -109,7 +108,9 @@ impl ConfigTab {
                 self.show(ui, scene, topic, config);
             }
         });
-        small(ui, config.doc);
+        if !config.doc.is_empty() {
+            small(ui, config.doc);
+        }
     }
 
     fn show(
@@ -127,7 +128,7 @@ impl ConfigTab {
                 &config.value
             },
         );
-        if let Some(words) = in_words(config.name, &config.value) {
+        if let Some(words) = format::setting(config.name, &config.value) {
             small(ui, &words);
         }
         small(
@@ -138,17 +139,18 @@ impl ConfigTab {
                 "broker's value"
             },
         );
-        if !scene.abilities.change_topics {
+        if !scene.shows_changes() {
             return;
         }
-        let change = link(ui, "Change").on_hover_text(config.name);
-        change.widget_info(|| named(&format!("Change {}", config.name)));
+        let change = unless(ui, scene.locked(), link, "Change").on_hover_text(config.name);
+        change.widget_info(|| named(change.enabled(), &format!("Change {}", config.name)));
         if change.clicked() {
             self.edited = Some((config.name, config.value.clone()));
         }
         if config.set {
-            let reset = link(ui, "Reset").on_hover_text("Back to the broker's value");
-            reset.widget_info(|| named(&format!("Reset {}", config.name)));
+            let reset = unless(ui, scene.locked(), link, "Reset")
+                .on_hover_text("Back to the broker's value");
+            reset.widget_info(|| named(reset.enabled(), &format!("Reset {}", config.name)));
             if reset.clicked() {
                 alter(scene, topic, config.name, None);
             }
@@ -177,8 +179,8 @@ impl ConfigTab {
     }
 }
 
-fn named(name: &str) -> egui::WidgetInfo {
-    egui::WidgetInfo::labeled(egui::Role::Button, true, name)
+fn named(enabled: bool, name: &str) -> egui::WidgetInfo {
+    egui::WidgetInfo::labeled(egui::Role::Button, enabled, name)
 }
 
 fn alter(scene: &mut Scene<'_>, topic: &TopicSnapshot, name: &str, value: Option<String>) {
@@ -225,7 +227,7 @@ mod tests {
             ("flush.ms", "9223372036854775807", None),
             ("min.insync.replicas", "20000", None),
         ] {
-            assert_eq!(in_words(name, value).as_deref(), expected, "{name}");
+            assert_eq!(format::setting(name, value).as_deref(), expected, "{name}");
         }
     }
 }

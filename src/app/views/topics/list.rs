@@ -11,12 +11,15 @@ use crate::app::actions::transfers::can_import;
 use crate::app::format;
 use crate::app::query::nothing as reasons;
 use crate::app::query::replicas::{Ills, summary};
+use crate::app::query::reported;
 use crate::app::scene::Scene;
 use crate::app::state::{Dialog, Selection};
 use crate::app::theme::{self, Theme, space};
 use crate::app::views::ordering::OrderedFor;
 use crate::app::views::table::{self, Column};
-use crate::app::widgets::{button, empty, muted, nothing, primary_button, search_field, title};
+use crate::app::widgets::{
+    button, empty, muted, nothing, primary_button, search_field, small_wrapped, title, unless,
+};
 use crate::ids::TopicId;
 use crate::inspect::TopicSnapshot;
 
@@ -32,8 +35,25 @@ static COLUMNS: [Column; 8] = [
     Column::words("replicas", 124.0),
 ];
 
+/// A remote cluster reports neither bytes written nor the newest timestamp.
+static REMOTE: [Column; 6] = [
+    Column::words("topic", 0.0),
+    Column::numbers("partitions", 60.0),
+    Column::numbers("records", 116.0),
+    Column::numbers("records in", 80.0),
+    Column::numbers("size", 84.0),
+    Column::words("replicas", 124.0),
+];
+/// The place of each of these in [`COLUMNS`].
+const REMOTE_SORTS: [usize; 6] = [0, 1, 2, 3, 5, 7];
+/// Topic names keep this width; a narrow view drops the last columns of [`REMOTE`] instead.
+const NAME_LEAST: f32 = 150.0;
+
 /// The columns worth showing.
-fn columns(scene: &Scene<'_>) -> &'static [Column] {
+fn columns(ui: &Ui, scene: &Scene<'_>) -> &'static [Column] {
+    if scene.is_remote() {
+        return table::fitting(&REMOTE, ui.available_width() - NAME_LEAST);
+    }
     if scene.picture.brokers.len() > 1 {
         &COLUMNS
     } else {
@@ -189,13 +209,23 @@ impl TopicList {
             && !scene.state.remembered.internal_topics
         {
             let can = scene.abilities.change_topics.then_some("Create topic");
-            if empty(ui, "No topics yet: one is made when a client writes.", can) {
+            if empty(ui, &reported::no_topics(scene.picture), can) {
                 scene.state.dialog = Some(Dialog::CreateTopic);
             }
             return;
         }
+        match self.sorted_by(scene) {
+            2 | 3 if scene.is_remote() => {
+                small_wrapped(
+                    ui,
+                    "klar reads offsets only for topics in view. The others come last, by name.",
+                );
+            }
+            5 => scene.sight(|sight| sight.sizes = true),
+            _ => {}
+        }
         let sorted = Some((self.sort, self.descending));
-        if let Some(column) = table::header(ui, columns(scene), sorted) {
+        if let Some(column) = table::header(ui, columns(ui, scene), sorted) {
             // Names read best from A, numbers from the largest.
             self.descending = if self.sort == column {
                 !self.descending
@@ -209,6 +239,14 @@ impl TopicList {
             return;
         }
         self.rows(ui, scene);
+    }
+
+    /// The place in [`COLUMNS`] of the column to sort by.
+    fn sorted_by(&self, scene: &Scene<'_>) -> usize {
+        match scene.is_remote() {
+            true => REMOTE_SORTS.get(self.sort).copied().unwrap_or(BY_NAME),
+            false => self.sort,
+        }
     }
 
     /// No topic has this in its name, or only such that are not shown.
@@ -248,7 +286,9 @@ impl TopicList {
             };
             muted(ui, &count);
             ui.with_layout(egui::Layout::right_to_left(egui::Align::Center), |ui| {
-                if scene.abilities.change_topics && primary_button(ui, "Create topic").clicked() {
+                if scene.shows_changes()
+                    && unless(ui, scene.locked(), primary_button, "Create topic").clicked()
+                {
                     scene.state.dialog = Some(Dialog::CreateTopic);
                 }
                 let has_room = ui.available_width() >= IMPORT_FROM;
@@ -284,7 +324,7 @@ impl TopicList {
             }
         }
         let rows = table::Rows {
-            columns: columns(scene),
+            columns: columns(ui, scene),
             count: self.ordered.len(),
             selected,
             reveal: step != 0,
@@ -296,8 +336,7 @@ impl TopicList {
                 return;
             };
             cells.takes_files(&topic.name);
-            let sums = sums(topic);
-            let (records, bytes) = scene.topic_rate(topic);
+            scene.sight_topic(&topic.name);
             let deleting = scene.is_deleting(&topic.name);
             let ink = if deleting || topic.internal {
                 theme.muted
@@ -311,12 +350,8 @@ impl TopicList {
             };
             cells.text(&name, theme::body(), ink);
             cells.mono(&format::count(topic.partitions.len() as u64));
-            cells.mono(&format::count(sums.records));
-            number_or_nothing(cells, records > 0.0, &format::rate(records));
-            number_or_nothing(cells, bytes > 0.0, &format::byte_rate(bytes));
-            cells.mono(&format::bytes(sums.bytes));
-            cells.mono_muted(&format::short_moment(scene.now, sums.newest_ms));
-            if scene.picture.brokers.len() == 1 {
+            numbers(cells, scene, topic);
+            if scene.picture.brokers.len() == 1 && !scene.is_remote() {
                 return;
             }
             let (words, grave) = summary(topic);
@@ -337,7 +372,7 @@ impl TopicList {
     fn reorder(&mut self, ui: &Ui, scene: &Scene<'_>) {
         let asked = Asked {
             filter: self.filter.clone(),
-            sort: self.sort,
+            sort: self.sorted_by(scene),
             descending: self.descending,
             internal: scene.state.remembered.internal_topics,
         };
@@ -350,6 +385,19 @@ impl TopicList {
         order(&mut rows, topics, asked.sort, asked.descending, |topic| {
             scene.topic_rate(topic)
         });
+        if scene.is_remote() && matches!(asked.sort, 2 | 3 | 5) {
+            let tallies = scene.census().tallies();
+            let is_known = |row: &Row| {
+                tallies.get(row.place).is_some_and(|tally| {
+                    if asked.sort == 5 {
+                        tally.bytes.is_some()
+                    } else {
+                        tally.has_offsets
+                    }
+                })
+            };
+            rows.sort_by_key(|row| (!is_known(row)).then_some(row.place));
+        }
         self.ordered = rows;
     }
 }
@@ -360,6 +408,27 @@ fn number_or_nothing(cells: &mut table::Cells<'_>, something: bool, text: &str) 
     } else {
         cells.mono_muted(text);
     }
+}
+
+/// Fills the cells for records, rates and size.
+fn numbers(cells: &mut table::Cells<'_>, scene: &Scene<'_>, topic: &Arc<TopicSnapshot>) {
+    if scene.is_remote() {
+        for text in [
+            reported::records(topic),
+            scene.written(topic),
+            reported::size(topic),
+        ] {
+            number_or_nothing(cells, text.is_some(), &reported::or_dash(text));
+        }
+        return;
+    }
+    let sums = sums(topic);
+    let (records, bytes) = scene.topic_rate(topic);
+    cells.mono(&format::count(sums.records));
+    number_or_nothing(cells, records > 0.0, &format::rate(records));
+    number_or_nothing(cells, bytes > 0.0, &format::byte_rate(bytes));
+    cells.mono(&format::bytes(sums.bytes));
+    cells.mono_muted(&format::short_moment(scene.now, sums.newest_ms));
 }
 
 #[cfg(test)]

@@ -10,17 +10,18 @@ use egui::{Rect, Response, Role, Sense, Ui, WidgetInfo, pos2};
 
 use super::{log_legend, log_tooltip, log_transactions};
 use crate::app::format;
+use crate::app::query::reported;
 use crate::app::query::transactions::has_some;
 use crate::app::scene::Scene;
 use crate::app::state::{LaneMove, Selection};
 use crate::app::theme::{Theme, size, space};
 use crate::app::widgets::lane::{self, Detail, Metrics, Plan, Row};
-use crate::app::widgets::lane_paint;
 use crate::app::widgets::lane_spans::Transactions;
 use crate::app::widgets::lane_view::{Align, Bounds, Viewport};
 use crate::app::widgets::{button, empty, lane_flags, lane_lost, small};
+use crate::app::widgets::{lane_paint, small_wrapped};
 use crate::ids::{Offset, PartitionIndex};
-use crate::inspect::TopicSnapshot;
+use crate::inspect::{Fact, TopicSnapshot};
 
 /// How much one point of scrolling zooms.
 const ZOOM_A_POINT: f32 = 0.005;
@@ -69,8 +70,9 @@ impl LogTab {
             let brighter = format!("{squares}, brighter where more comes in");
             return [brighter, squares, String::new()];
         }
-        let first = topic.partitions.iter().map(|p| p.log_start.0).min();
-        let end = topic.partitions.iter().map(|p| p.log_end.0).max();
+        let known = || topic.partitions.iter().filter(|p| reported::has_offsets(p));
+        let first = known().map(|p| p.log_start.0).min();
+        let end = known().map(|p| p.log_end.0).max();
         let moves = "drag to pan, scroll to zoom, F follow end";
         match (self.seen, first, end, self.view) {
             (Some((from, to)), Some(first), Some(end), Some(view))
@@ -96,15 +98,8 @@ impl LogTab {
 
     /// Draws the tab into the rest of the space.
     pub fn draw(&mut self, ui: &mut Ui, scene: &mut Scene<'_>, topic: &Arc<TopicSnapshot>) {
-        let cards = &scene.state.fault_cards;
-        let records = topic.partitions.iter().any(|p| p.log_end.0 > 0)
-            || cards.lost_of(&topic.name).next().is_some();
-        if !records {
-            let can = scene.abilities.produce.then_some("Write a record");
-            let sentence = "No records yet: each appears here as it lands on disk.";
-            if empty(ui, sentence, can) {
-                scene.state.produce_into(&topic.name);
-            }
+        scene.sight_readers(&topic.name);
+        if nothing_to_draw(ui, scene, topic) {
             return;
         }
         let rect = ui.available_rect_before_wrap();
@@ -117,7 +112,7 @@ impl LogTab {
             view
         });
         let bounds = lane::bounds(
-            topic.partitions.iter(),
+            topic.partitions.iter().filter(|p| reported::has_offsets(p)),
             view.align,
             canvas.width(),
             &metrics,
@@ -326,7 +321,7 @@ impl LogTab {
             let replicated = topic.replication_factor > 1;
             let seen_by = scene.state.choices(&topic.name).seen_by;
             let seen_by = self.has_transactions.then_some(seen_by);
-            ui.scope(|ui| log_legend::draw(ui, detail, replicated, seen_by));
+            ui.scope(|ui| log_legend::draw(ui, detail, replicated, seen_by, scene.is_remote()));
             if detail == Detail::Heatmap {
                 return;
             }
@@ -439,4 +434,38 @@ fn answer(
 fn chosen_align(scene: &Scene<'_>, topic: &TopicSnapshot) -> Align {
     let chosen = scene.state.choices(&topic.name).align;
     chosen.unwrap_or_else(|| lane::natural_align(&topic.partitions))
+}
+
+/// Says why a topic has no lanes, if it has none.
+fn nothing_to_draw(ui: &mut Ui, scene: &mut Scene<'_>, topic: &TopicSnapshot) -> bool {
+    let partitions = || topic.partitions.iter();
+    // Lost records are drawn even where the log is empty.
+    let has_lost = scene
+        .state
+        .fault_cards
+        .lost_of(&topic.name)
+        .next()
+        .is_some();
+    if let Some(why) = reported::absent(scene.picture, Fact::Records) {
+        small_wrapped(ui, &why);
+    }
+    if has_lost || partitions().any(|p| p.log_end.0 > 0) {
+        return false;
+    }
+    if partitions().all(reported::has_offsets) {
+        let can = scene.abilities.produce.then_some("Write a record");
+        let sentence = "No records yet: each appears here as it lands on disk.";
+        if empty(ui, sentence, can) {
+            scene.state.produce_into(&topic.name);
+        }
+    } else if partitions().any(|p| p.leader.is_none()) {
+        empty(
+            ui,
+            "Partitions of this topic have no leader, so their records cannot be read.",
+            None,
+        );
+    } else {
+        empty(ui, &reported::missing(scene.picture, Fact::Offsets), None);
+    }
+    true
 }

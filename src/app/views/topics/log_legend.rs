@@ -22,7 +22,13 @@ const TRANSACTIONS: &[(Mark, &str)] = &[
 ];
 
 /// Draws as much of it as there is room for. `seen_by` is set where transactions are shown.
-pub fn draw(ui: &mut Ui, detail: Detail, replicated: bool, seen_by: Option<SeenBy>) {
+pub fn draw(
+    ui: &mut Ui,
+    detail: Detail,
+    replicated: bool,
+    seen_by: Option<SeenBy>,
+    is_remote: bool,
+) {
     let theme = Theme::of(ui);
     let entries: &[(Mark, &str)] = match detail {
         Detail::Cells if seen_by.is_some() => TRANSACTIONS,
@@ -53,6 +59,10 @@ pub fn draw(ui: &mut Ui, detail: Detail, replicated: bool, seen_by: Option<SeenB
     };
     ui.spacing_mut().item_spacing.x = space::XS;
     for (mark, text) in entries {
+        // A remote cluster shows nothing above the high watermark.
+        if is_remote && matches!(mark, Mark::Waiting | Mark::Hatched) {
+            continue;
+        }
         // Whoever sees everything is kept from nothing.
         if *mark == Mark::Kept && seen_by == Some(SeenBy::Everyone) {
             continue;

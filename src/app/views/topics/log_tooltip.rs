@@ -7,6 +7,7 @@ use crate::app::format;
 use crate::app::query::cleaning::is_compacted;
 use crate::app::query::keys::RecordKey;
 use crate::app::query::replicas::ReplicaRole;
+use crate::app::query::reported;
 use crate::app::widgets::lane::Hit;
 use crate::app::widgets::{heading, small};
 use crate::ids::Offset;
@@ -22,22 +23,7 @@ pub fn draw(
     record: Option<Offset>,
 ) {
     let Some(offset) = record else {
-        heading(ui, &format!("{}-{}", topic.name, partition.index));
-        small(
-            ui,
-            &format!(
-                "offsets {} – {} · high watermark {} · {} in {}",
-                format::signed(partition.log_start.0),
-                format::signed(partition.log_end.0),
-                format::signed(partition.high_watermark.0),
-                format::bytes(partition.bytes),
-                format::counted(partition.segments.len() as u64, "segment"),
-            ),
-        );
-        if let Some(trouble) = &partition.trouble {
-            small(ui, trouble);
-        }
-        replicas(ui, partition);
+        whole(ui, topic, partition);
         return;
     };
     heading(
@@ -97,11 +83,8 @@ fn replicas(ui: &mut Ui, partition: &PartitionSnapshot) {
     }
     for replica in &partition.replicas {
         let role = ReplicaRole::of(partition, replica).word();
-        let end = if replica.log_end >= Offset::ZERO {
-            format!(" · log end {}", format::signed(replica.log_end.0))
-        } else {
-            String::new()
-        };
+        let end = reported::log_end(partition, replica.log_end);
+        let end = end.map_or_else(String::new, |end| format!(" · log end {end}"));
         small(ui, &format!("broker {} · {role}{end}", replica.broker));
     }
 }
@@ -137,4 +120,28 @@ fn cell_sentence(topic: &TopicSnapshot, lane: &Lane, offset: Offset) -> Option<S
         "{kind} · {} · {key}",
         format::bytes(u64::from(cell.bytes))
     ))
+}
+
+/// The facts of a partition, where no record is under the pointer.
+fn whole(ui: &mut Ui, topic: &TopicSnapshot, partition: &PartitionSnapshot) {
+    heading(ui, &format!("{}-{}", topic.name, partition.index));
+    if !partition.reported.is_everything() {
+        small(ui, &reported::offsets(partition));
+        return replicas(ui, partition);
+    }
+    small(
+        ui,
+        &format!(
+            "offsets {} – {} · high watermark {} · {} in {}",
+            format::signed(partition.log_start.0),
+            format::signed(partition.log_end.0),
+            format::signed(partition.high_watermark.0),
+            format::bytes(partition.bytes),
+            format::counted(partition.segments.len() as u64, "segment"),
+        ),
+    );
+    if let Some(trouble) = &partition.trouble {
+        small(ui, trouble);
+    }
+    replicas(ui, partition);
 }

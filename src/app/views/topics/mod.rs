@@ -41,13 +41,15 @@ impl View for Topics {
     }
 
     fn live(&self, scene: &Scene<'_>) -> String {
+        if scene.remote().is_some_and(|remote| remote.listed.is_none()) {
+            return String::new();
+        }
         let internal = scene.state.remembered.internal_topics;
-        let shown = scene
-            .picture
-            .topics
-            .iter()
-            .filter(|topic| internal || !topic.internal)
-            .count();
+        let shown = if internal {
+            scene.picture.topics.len()
+        } else {
+            scene.census().topics
+        };
         crate::app::format::count(shown as u64)
     }
 

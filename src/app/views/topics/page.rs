@@ -17,8 +17,10 @@ use crate::app::query::transactions::settled_in;
 use crate::app::scene::Scene;
 use crate::app::state::{Dialog, Selection, TopicTab};
 use crate::app::theme::{self, Theme, space};
+use crate::app::views::partitions::{self, About};
 use crate::app::widgets::{
     button, danger_button, elided, fitting, key_legend, muted, primary_button, small_wrapped, tabs,
+    unless,
 };
 use crate::inspect::{ClusterSnapshot, Command, TopicSnapshot};
 
@@ -38,6 +40,7 @@ pub struct TopicPage {
 impl TopicPage {
     /// Draws the page into the rest of the space.
     pub fn draw(&mut self, ui: &mut Ui, scene: &mut Scene<'_>, topic: &Arc<TopicSnapshot>) {
+        scene.sight_topic(&topic.name);
         if self.shown.as_deref() != Some(&topic.name) {
             self.close(scene);
             self.shown = Some(topic.name.clone());
@@ -45,11 +48,16 @@ impl TopicPage {
         takes_files(ui, ui.available_rect_before_wrap(), &topic.name);
         head(ui, scene, topic);
         let mut choices = scene.state.choices(&topic.name);
+        let files = if scene.is_remote() {
+            "Partitions"
+        } else {
+            "Segments"
+        };
         let all = [
             (TopicTab::Log, "Log".to_owned()),
             (TopicTab::Records, "Records".to_owned()),
             (TopicTab::Transactions, "Transactions".to_owned()),
-            (TopicTab::Segments, "Segments".to_owned()),
+            (TopicTab::Segments, files.to_owned()),
             (TopicTab::Config, "Config".to_owned()),
         ];
         let line = ui
@@ -85,6 +93,11 @@ impl TopicPage {
             TopicTab::Log => self.log.draw(ui, scene, topic),
             TopicTab::Records => self.records.draw(ui, scene, topic),
             TopicTab::Transactions => transactions::draw(ui, scene, topic),
+            TopicTab::Segments if scene.is_remote() => {
+                partitions::draw(ui, scene, About::Logs, topic.partitions.len(), |index| {
+                    Some((topic.name.as_str(), topic.partitions.get(index)?))
+                })
+            }
             TopicTab::Segments => self.segments.draw(ui, scene, topic),
             TopicTab::Config => self.config.draw(ui, scene, topic),
         }
@@ -203,11 +216,11 @@ fn lies_elsewhere(picture: &ClusterSnapshot, topic: &TopicSnapshot) -> bool {
 
 /// The buttons that change the topic; true when one was clicked.
 fn changes(ui: &mut Ui, scene: &mut Scene<'_>, topic: &TopicSnapshot) -> bool {
-    let partitions = button(ui, "Add partitions").clicked();
+    let partitions = unless(ui, scene.locked(), button, "Add partitions").clicked();
     if partitions {
         scene.state.dialog = Some(Dialog::AddPartitions(topic.name.clone()));
     }
-    let settings = button(ui, "Settings").clicked();
+    let settings = unless(ui, scene.locked(), button, "Settings").clicked();
     if settings {
         scene.state.dialog = Some(Dialog::TopicSettings(topic.name.clone()));
     }
@@ -217,13 +230,13 @@ fn changes(ui: &mut Ui, scene: &mut Scene<'_>, topic: &TopicSnapshot) -> bool {
 /// The page's buttons, from the right. Where there is little room, some are in the menu.
 fn actions(ui: &mut Ui, scene: &mut Scene<'_>, topic: &TopicSnapshot) {
     let has_room = ui.available_width() >= theme::size::TOPIC_ACTIONS;
-    if scene.abilities.produce && primary_button(ui, "Produce").clicked() {
+    if scene.shows_changes() && unless(ui, scene.locked(), primary_button, "Produce").clicked() {
         scene.state.produce_into(&topic.name);
     }
-    if scene.abilities.produce && button(ui, "Consume").clicked() {
+    if scene.shows_changes() && unless(ui, scene.locked(), button, "Consume").clicked() {
         scene.state.consume_from(&topic.name);
     }
-    if !scene.abilities.change_topics {
+    if !scene.shows_changes() {
         return;
     }
     if has_room {
@@ -233,7 +246,10 @@ fn actions(ui: &mut Ui, scene: &mut Scene<'_>, topic: &TopicSnapshot) {
         if !has_room && changes(ui, scene, topic) {
             ui.close();
         }
-        if can_import(scene) && !topic.internal && button(ui, "Import records").clicked() {
+        if (can_import(scene) || scene.locked().is_some())
+            && !topic.internal
+            && unless(ui, scene.locked(), button, "Import records").clicked()
+        {
             scene.state.dialog = Some(Dialog::ImportRecords(None, Some(topic.name.clone())));
             ui.close();
         }
@@ -241,25 +257,27 @@ fn actions(ui: &mut Ui, scene: &mut Scene<'_>, topic: &TopicSnapshot) {
             scene.state.dialog = Some(Dialog::ExportRecords(topic.name.clone(), None));
             ui.close();
         }
-        if is_compacted(topic) && button(ui, "Compact now").clicked() {
+        if !scene.is_remote() && is_compacted(topic) && button(ui, "Compact now").clicked() {
             scene.state.dialog = Some(Dialog::CompactNow(topic.name.clone()));
             ui.close();
         }
-        if is_deleting(topic) && button(ui, "Apply retention").clicked() {
+        if !scene.is_remote() && is_deleting(topic) && button(ui, "Apply retention").clicked() {
             scene.state.dialog = Some(Dialog::ApplyRetention(topic.name.clone()));
             ui.close();
         }
-        if button(ui, "Empty topic").clicked() {
+        if unless(ui, scene.locked(), button, "Empty topic").clicked() {
             scene.state.dialog = Some(Dialog::EmptyTopic(topic.name.clone()));
             ui.close();
         }
-        if danger_button(ui, "Delete topic").clicked() {
+        if unless(ui, scene.locked(), danger_button, "Delete topic").clicked() {
             scene.send(Command::DeleteTopic {
                 name: topic.name.clone(),
                 now: false,
             });
-            scene.state.select(Selection::Nothing);
-            scene.state.open_topic = None;
+            if !scene.is_asking() {
+                scene.state.select(Selection::Nothing);
+                scene.state.open_topic = None;
+            }
             ui.close();
         }
     });

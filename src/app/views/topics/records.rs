@@ -16,6 +16,7 @@ use crate::app::forms::records::{progress, query};
 use crate::app::query::keys::{RecordKeys, Shade};
 use crate::app::query::nothing::{Help, no_records};
 use crate::app::query::record_text::preview;
+use crate::app::query::reported;
 use crate::app::scene::Scene;
 use crate::app::state::{BrowseStart, Dialog, RecordsChoices, Selection};
 use crate::app::theme::{self, Theme, size, space};
@@ -322,6 +323,10 @@ impl RecordsTab {
             }
             // The line above says how far it is, and has the button that goes on.
             _ => return,
+        }
+        if !topic.partitions.iter().all(reported::has_offsets) {
+            empty(ui, "The search found no record.", None);
+            return;
         }
         let reason = no_records(scene.picture, topic, &browse.query);
         let can = help::can(scene, &reason.helps);

@@ -4,12 +4,13 @@ use egui::Ui;
 
 use crate::app::actions::help;
 use crate::app::query::nothing::no_transactions;
-use crate::app::query::transactions::{ended, open};
+use crate::app::query::reported;
+use crate::app::query::transactions::ended;
 use crate::app::scene::Scene;
 use crate::app::views::transactions::{Line, table};
-use crate::app::widgets::nothing;
+use crate::app::widgets::{empty, nothing};
 use crate::ids::Offset;
-use crate::inspect::{LaneFocus, TopicSnapshot};
+use crate::inspect::{Fact, LaneFocus, TopicSnapshot};
 
 /// Partitions that are looked through for transactions that have ended.
 const PARTITIONS: usize = 32;
@@ -22,13 +23,22 @@ const ENDED: usize = 200;
 
 /// Draws the tab into the rest of the space.
 pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, topic: &TopicSnapshot) {
+    scene.sight(|sight| sight.transactions = true);
     scene.focus.lanes.push(newest(topic));
     let picture = std::sync::Arc::clone(scene.picture);
-    let open = open(&picture, scene.now).into_iter();
+    let open = scene.open_transactions().into_iter();
     let open = open.filter(|one| one.is_in(&topic.name)).map(Line::Open);
     let ended = ended(&picture, &topic.name, ENDED).into_iter();
     let ended = ended.map(|one| Line::Ended(&topic.name, one));
     let lines: Vec<Line<'_>> = open.chain(ended).collect();
+    if lines.is_empty() && scene.is_remote() {
+        let absent = [Fact::Transactions, Fact::Producers]
+            .into_iter()
+            .find_map(|fact| reported::absent(&picture, fact));
+        let none = "klar has found no open transaction, and none among the newest records.";
+        empty(ui, absent.as_deref().unwrap_or(none), None);
+        return;
+    }
     if lines.is_empty() {
         let none = no_transactions(&picture, Some(topic));
         let can = help::can(scene, &none.helps);
@@ -42,7 +52,11 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, topic: &TopicSnapshot) {
 
 /// The newest records of each partition.
 fn newest(topic: &TopicSnapshot) -> LaneFocus {
-    let partitions = topic.partitions.iter().take(PARTITIONS);
+    let partitions = topic
+        .partitions
+        .iter()
+        .filter(|p| reported::has_offsets(p))
+        .take(PARTITIONS);
     let ranges = partitions.map(|p| {
         let from = (p.log_end.0 - OFFSETS).div_euclid(STEP) * STEP;
         let count = u32::try_from(OFFSETS + 2 * STEP).unwrap_or(u32::MAX);

@@ -17,6 +17,7 @@ use crate::inspect::{BrokerSnapshot, BrokerState, ConnectionSnapshot};
 
 mod facts;
 mod files;
+mod remote;
 mod replicas;
 mod settings;
 
@@ -24,11 +25,15 @@ mod settings;
 #[derive(Default)]
 pub struct BrokerPage {
     filter: String,
+    places: remote::Places,
 }
 
 impl BrokerPage {
     /// Draws the page of the open broker into the rest of the space.
     pub fn draw(&mut self, ui: &mut Ui, scene: &mut Scene<'_>, broker: &BrokerSnapshot) {
+        if scene.is_remote() {
+            return self.remote(ui, scene, broker);
+        }
         if !is_up(&broker.state) {
             scene.focus.files = Some(broker.id);
         }
@@ -63,14 +68,19 @@ impl BrokerPage {
             (BrokerTab::Connections, name("Connections", connections)),
             (BrokerTab::Files, files_tab(scene, broker)),
         ];
+        self.tab_line(ui, scene, &all);
+    }
+
+    fn tab_line(&mut self, ui: &mut Ui, scene: &mut Scene<'_>, all: &[(BrokerTab, String)]) {
         ui.horizontal(|ui| {
-            if widgets::tabs(ui, &mut scene.state.broker_tab, &all) {
+            if widgets::tabs(ui, &mut scene.state.broker_tab, all) {
                 self.filter.clear();
             }
             let hint = match scene.state.broker_tab {
                 BrokerTab::Replicas => "Filter by topic",
                 BrokerTab::Settings => "Filter settings",
                 BrokerTab::Connections => "Filter by client",
+                BrokerTab::Files if scene.is_remote() => "Filter by path",
                 BrokerTab::Files => "Filter files",
             };
             ui.with_layout(Place::right_to_left(Align::Center), |ui| {

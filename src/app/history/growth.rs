@@ -1,0 +1,61 @@
+//! Write rates of remote topics, inferred from high watermarks that klar reads every few seconds.
+//!
+//! A rate runs from one change to another. Measured over a fixed second, it would jump between 0 and a multiple.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use crate::ids::Time;
+use crate::inspect::{SIGHT_ROWS, TopicSnapshot};
+
+/// A rate is the mean over about this time.
+const OVER_US: u64 = 10_000_000;
+/// A topic that has not grown for this long has slowed down; before that, klar may just not have asked.
+const QUIET_US: u64 = 5_000_000;
+/// Brokers answer one round of requests within about this time, and their answers count as one change.
+const ROUND_US: u64 = 400_000;
+
+/// For each topic in view, when its count of records changed, and to what. `ROUND_US` and `OVER_US` bound each list.
+#[derive(Debug, Default)]
+pub struct Growth(BTreeMap<String, VecDeque<(Time, u64)>>);
+
+impl Growth {
+    /// Follows these topics and forgets all others.
+    pub fn see<'a>(&mut self, wall: Time, topics: impl Iterator<Item = &'a Arc<TopicSnapshot>>) {
+        let mut before = std::mem::take(&mut self.0);
+        for topic in topics.take(SIGHT_ROWS) {
+            let mut changes = before.remove(&topic.name).unwrap_or_default();
+            let records = topic
+                .partitions
+                .iter()
+                .map(|p| p.records_in)
+                .fold(0, u64::saturating_add);
+            match changes.back_mut() {
+                Some((_, last)) if *last == records => {}
+                Some((_, last)) if *last > records => changes = [(wall, records)].into(),
+                Some((at, last)) if wall.since_us(*at) < ROUND_US => *last = records,
+                _ => changes.push_back((wall, records)),
+            }
+            while changes
+                .get(1)
+                .is_some_and(|(at, _)| wall.since_us(*at) >= OVER_US)
+            {
+                changes.pop_front();
+            }
+            self.0.insert(topic.name.clone(), changes);
+        }
+    }
+
+    /// Records a second; `None` until the topic has been in view long enough.
+    pub fn rate(&self, wall: Time, topic: &str) -> Option<f64> {
+        let changes = self.0.get(topic)?;
+        let ((first, was), (last, is)) = (*changes.front()?, *changes.back()?);
+        let quiet_us = wall.since_us(last);
+        if was == is || quiet_us >= OVER_US {
+            return (quiet_us >= QUIET_US).then_some(0.0);
+        }
+        let over_us =
+            last.since_us(first).min(OVER_US + QUIET_US) + quiet_us.saturating_sub(QUIET_US);
+        Some(super::per_second(was, is, over_us))
+    }
+}

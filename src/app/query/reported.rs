@@ -1,0 +1,252 @@
+//! Which numbers a picture of a remote cluster has, and what stands in place of the others.
+//!
+//! klar's own brokers report everything, so for them each function gives the plain number.
+
+use super::groups::lag_total;
+use super::replicas::{is_up, state_word};
+use crate::app::format;
+use crate::ids::{BrokerId, Offset};
+use crate::inspect::{
+    BrokerSnapshot, ClusterSnapshot, Fact, GroupSnapshot, PartitionSnapshot, RemoteBroker,
+    RemoteState, Reported, TopicSnapshot,
+};
+
+/// Stands in a table for a number that is not known.
+pub const DASH: &str = "–";
+/// The same beside a label.
+pub const UNKNOWN: &str = "not reported";
+
+/// The text, or [`DASH`].
+pub fn or_dash(text: Option<String>) -> String {
+    text.unwrap_or_else(|| DASH.to_owned())
+}
+
+/// The text, or [`UNKNOWN`].
+pub fn or_unknown(text: Option<String>) -> String {
+    text.unwrap_or_else(|| UNKNOWN.to_owned())
+}
+
+/// An offset, epoch or generation, unless it is Kafka's −1 for "unknown".
+pub fn number(value: impl Into<i64>) -> Option<String> {
+    let value = value.into();
+    (value >= 0).then(|| format::signed(value))
+}
+
+/// The prefix of a time or rate that klar infers by polling a remote cluster.
+pub fn about(picture: &ClusterSnapshot) -> &'static str {
+    if picture.remote.is_some() { "≈ " } else { "" }
+}
+
+/// A log end. Remote brokers report only the high watermark, which is a lower bound.
+pub fn log_end(partition: &PartitionSnapshot, end: Offset) -> Option<String> {
+    let end = number(end.0)?;
+    Some(if partition.reported.is_everything() {
+        end
+    } else {
+        format!("≈ {end}")
+    })
+}
+
+/// Whether log start, high watermark and last stable offset are known.
+pub fn has_offsets(partition: &PartitionSnapshot) -> bool {
+    partition.reported >= Reported::Offsets
+}
+
+/// A remote partition's offsets, in words.
+pub fn offsets(partition: &PartitionSnapshot) -> String {
+    match number(partition.log_start.0).zip(number(partition.high_watermark.0)) {
+        Some((start, end)) => format!("log start {start}, high watermark {end}"),
+        None => format!("offsets {UNKNOWN}"),
+    }
+}
+
+/// The size of the leader's log.
+pub fn bytes(partition: &PartitionSnapshot) -> Option<u64> {
+    let leader = || partition.replica(partition.leader?)?.size;
+    (partition.reported >= Reported::Sizes || leader().is_some()).then_some(partition.bytes)
+}
+
+/// A sum over the partitions that have the number, and whether all have it.
+fn sum(
+    topic: &TopicSnapshot,
+    of: impl Fn(&PartitionSnapshot) -> Option<u64>,
+) -> Option<(u64, bool)> {
+    let known = topic.partitions.iter().filter_map(of);
+    let (count, sum) = known.fold((0, 0_u64), |(count, sum), one| {
+        (count + 1, sum.saturating_add(one))
+    });
+    (count > 0).then_some((sum, count == topic.partitions.len()))
+}
+
+/// A topic's records, estimated from offsets: `≈ 1,042`, or `≥ 310` while partitions are missing.
+pub fn records(topic: &TopicSnapshot) -> Option<String> {
+    let offsets = |p: &PartitionSnapshot| {
+        has_offsets(p).then(|| (p.high_watermark - p.log_start).max(0).unsigned_abs())
+    };
+    Some(match sum(topic, offsets)? {
+        (0, true) => "0".to_owned(),
+        (sum, true) => format!("≈ {}", format::count(sum)),
+        (sum, false) => format!("≥ {}", format::count(sum)),
+    })
+}
+
+/// The size of a topic's leader logs; with `≥` while partitions are missing.
+pub fn size(topic: &TopicSnapshot) -> Option<String> {
+    let (sum, is_whole) = sum(topic, bytes)?;
+    Some(at_least(is_whole, format::bytes(sum)))
+}
+
+/// Marks a sum that lacks some of its parts.
+pub fn at_least(is_whole: bool, sum: String) -> String {
+    if is_whole { sum } else { format!("≥ {sum}") }
+}
+
+/// Whether a group's members and offsets are known.
+pub fn is_described(picture: &ClusterSnapshot, group: &GroupSnapshot) -> bool {
+    let remote = picture.remote.as_ref();
+    remote.is_none_or(|remote| remote.described.binary_search(&group.group).is_ok())
+}
+
+/// How many of a group's committed offsets have no known high watermark to compare with.
+pub fn without_end(picture: &ClusterSnapshot, group: &GroupSnapshot) -> usize {
+    if picture.remote.is_none() {
+        return 0;
+    }
+    let read = group.offsets.iter();
+    let read = read.filter_map(|one| picture.partition(&one.topic, one.partition));
+    read.filter(|partition| !has_offsets(partition)).count()
+}
+
+/// A sentence about those partitions, which a group's tables leave out.
+pub fn left_out(picture: &ClusterSnapshot, group: &GroupSnapshot) -> Option<String> {
+    let count = without_end(picture, group) as u64;
+    let partitions = format::counted(count, "partition");
+    (count > 0).then(|| {
+        format!("Not shown: {partitions} whose high watermark the cluster has not reported.")
+    })
+}
+
+/// Whether a group's lag is known for every partition.
+pub fn has_lag(picture: &ClusterSnapshot, group: &GroupSnapshot) -> bool {
+    is_described(picture, group) && without_end(picture, group) == 0
+}
+
+/// A group's lag; with `≥` while partitions are missing.
+pub fn lag(picture: &ClusterSnapshot, group: &GroupSnapshot) -> Option<String> {
+    let (lag, is_whole) = (lag_total(group, picture), has_lag(picture, group));
+    (is_whole || lag > 0).then(|| at_least(is_whole, format::signed(lag)))
+}
+
+/// The rack, log directories and reachability of a remote broker.
+pub fn remote_broker(picture: &ClusterSnapshot, id: BrokerId) -> Option<&RemoteBroker> {
+    picture
+        .remote
+        .as_ref()?
+        .brokers
+        .iter()
+        .find(|one| one.id == id)
+}
+
+/// The size of all logs of a remote broker.
+pub fn log_bytes(picture: &ClusterSnapshot, broker: &BrokerSnapshot) -> Option<u64> {
+    let dirs = &remote_broker(picture, broker.id)?.log_dirs;
+    (!dirs.is_empty()).then_some(broker.log_bytes)
+}
+
+/// Whether the cluster lists a broker that klar cannot talk to.
+pub fn is_unreachable(picture: &ClusterSnapshot, broker: &BrokerSnapshot) -> bool {
+    let remote = remote_broker(picture, broker.id);
+    is_up(&broker.state) && remote.is_some_and(|one| one.trouble.is_some())
+}
+
+/// A broker's state in a word. A remote cluster does not say why a broker is missing.
+pub fn broker_word(picture: &ClusterSnapshot, broker: &BrokerSnapshot) -> &'static str {
+    match picture.remote {
+        None => state_word(&broker.state),
+        Some(_) if !is_up(&broker.state) => "offline",
+        Some(_) if is_unreachable(picture, broker) => "unreachable",
+        Some(_) => "online",
+    }
+}
+
+/// `host:port`; unknown for a broker that was offline from the start.
+pub fn address(broker: &BrokerSnapshot) -> Option<String> {
+    let (host, port) = (&broker.host, broker.port);
+    match host.contains(':') && !host.starts_with('[') {
+        true => Some(format!("[{host}]:{port}")),
+        false => (!host.is_empty()).then(|| format!("{host}:{port}")),
+    }
+}
+
+/// Whether the picture follows the cluster, rather than keeping its last answers.
+pub fn is_current(picture: &ClusterSnapshot) -> bool {
+    let remote = picture.remote.as_ref();
+    remote.is_none_or(|remote| remote.state == RemoteState::Connected)
+}
+
+/// Whether a remote cluster has never answered.
+pub fn is_blank(picture: &ClusterSnapshot) -> bool {
+    !is_current(picture) && picture.brokers.is_empty()
+}
+
+/// A kind of facts, as the object of a sentence.
+pub fn fact_name(fact: Fact) -> &'static str {
+    match fact {
+        Fact::Topics => "topics",
+        Fact::TopicSettings => "topic settings",
+        Fact::BrokerSettings => "broker settings",
+        Fact::Records => "records",
+        Fact::Offsets => "offsets",
+        Fact::LogSizes => "log sizes",
+        Fact::Groups => "groups",
+        Fact::Quorum => "quorum state",
+        Fact::Reassignments => "reassignments",
+        Fact::Transactions => "transactions",
+        Fact::Producers => "producers",
+        Fact::Inside => "broker internals",
+    }
+}
+
+/// A sentence with the reason, if the cluster withholds these facts.
+pub fn absent(picture: &ClusterSnapshot, fact: Fact) -> Option<String> {
+    let absent = picture
+        .remote
+        .as_ref()?
+        .absent
+        .iter()
+        .find(|one| one.what == fact)?;
+    let why = format::capitalized(absent.why.trim_end_matches('.'));
+    Some(format!(
+        "This cluster does not report {}. {why}.",
+        fact_name(fact)
+    ))
+}
+
+/// Why a view lacks these facts: they are withheld, out of reach, or on their way.
+pub fn missing(picture: &ClusterSnapshot, fact: Fact) -> String {
+    let name = fact_name(fact);
+    absent(picture, fact).unwrap_or_else(|| match is_current(picture) {
+        true => format!("Asking the cluster for {name}…"),
+        false => format!("The cluster does not answer, so klar cannot read {name}."),
+    })
+}
+
+/// Why the list of topics is empty.
+pub fn no_topics(picture: &ClusterSnapshot) -> String {
+    match &picture.remote {
+        None => "No topics yet: one is made when a client writes.".to_owned(),
+        Some(remote) if remote.listed.is_none() => missing(picture, Fact::Topics),
+        Some(_) => none_visible(picture, Fact::Topics),
+    }
+}
+
+/// Why a list of a remote cluster is empty. Brokers silently leave out what a user may not describe.
+pub fn none_visible(picture: &ClusterSnapshot, fact: Fact) -> String {
+    let none = || {
+        format!(
+            "The cluster has listed no {} that this user may see.",
+            fact_name(fact)
+        )
+    };
+    absent(picture, fact).unwrap_or_else(none)
+}
