@@ -48,8 +48,12 @@ pub fn take_over(scene: &mut Scene<'_>) {
 impl Destroy {
     pub fn draw(&mut self, ui: &mut Ui, scene: &mut Scene<'_>) {
         let Some(loss) = scene.loss() else {
-            // The cluster has changed meanwhile, usually because the command worked.
+            // The command has worked, or newer facts show that it destroys nothing.
+            let is_due = scene.is_asking() && scene.state.dialog_sent.is_none();
             scene.state.dialog = None;
+            if let Some(harmless) = scene.state.held.pop().filter(|_| is_due) {
+                scene.send(harmless);
+            }
             return;
         };
         match loss.of {

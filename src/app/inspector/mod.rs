@@ -40,6 +40,14 @@ const AT_ONCE_US: u64 = 1_000_000;
 
 /// Draws the inspector of the selection.
 pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>) {
+    if reported::is_blank(scene.picture) {
+        return gone(
+            ui,
+            "Inspector",
+            "",
+            "Facts appear here once the cluster answers.",
+        );
+    }
     let runs = scene.abilities.produce;
     match scene.state.selection.clone() {
         Selection::Record(name, index, offset) => {

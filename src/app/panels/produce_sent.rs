@@ -91,7 +91,7 @@ pub fn placeholders(ui: &mut Ui, scene: &Scene<'_>, form: &mut ProduceForm) {
 
 fn send(scene: &mut Scene<'_>, command: Command) {
     scene.state.produce_sent = scene.send_quietly(command).map(Sent::new);
-    if scene.state.produce_sent.is_none() {
+    if scene.state.produce_sent.is_none() && !scene.is_asking() {
         scene.notices.queue_is_full();
     }
 }

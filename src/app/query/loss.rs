@@ -7,7 +7,7 @@ use super::replicas::brokers;
 use super::reported::{self, UNKNOWN, or_unknown};
 use crate::app::format;
 use crate::ids::{BrokerId, Offset, PartitionIndex};
-use crate::inspect::{ClusterSnapshot, Command, ConsumerPlan, PartitionSnapshot};
+use crate::inspect::{ClusterSnapshot, Command, ConsumerPlan, Fact, PartitionSnapshot};
 
 /// A setting whose name contains one of these decides which records are kept.
 const DELETING: [&str; 6] = [
@@ -79,6 +79,11 @@ pub fn of(picture: &ClusterSnapshot, command: &Command) -> Option<Loss> {
             partition,
             brokers,
         } => fewer_replicas(picture, topic, *partition, brokers)?,
+        StartTransactions(plan) => fence(picture, &plan.transactional_id),
+        ProduceTransaction(one) => fence(picture, &one.transactional_id),
+        ImportTransaction {
+            transactional_id, ..
+        } => fence(picture, transactional_id),
         harmless if is_harmless(harmless) => return None,
         _ => Loss {
             verb: "Change cluster",
@@ -105,16 +110,13 @@ fn is_harmless(command: &Command) -> bool {
             | ExportRecords(_)
             | ExportIsolated { .. }
             | ImportRecords(_)
-            | ImportTransaction { .. }
             | CancelTransfer { .. }
             | CreateTopic { .. }
             | AddPartitions { .. }
             | ElectLeader { unclean: false, .. }
             | CancelMove { .. }
             | Produce(_)
-            | ProduceTransaction(_)
             | StartProducer(_)
-            | StartTransactions(_)
             | EndTransaction { .. }
             | StopProducer { .. }
             | PauseConsumer { .. }
@@ -309,15 +311,20 @@ pub fn undo_reset(picture: &ClusterSnapshot, command: &Command) -> Option<Comman
 
 /// A member in an application's group consumes records in its place.
 fn join(picture: &ClusterSnapshot, plan: &ConsumerPlan, more: u32) -> Option<Loss> {
-    let group = picture.group(plan.group()?)?;
-    let members = reported::is_described(picture, group).then_some(group.members.len() as u64);
+    let name = plan.group()?;
+    let group = picture.group(name);
+    if group.is_none() && reported::absent(picture, Fact::Groups).is_none() {
+        return None;
+    }
+    let group = group.filter(|group| reported::is_described(picture, group));
+    let members = group.map(|group| group.members.len() as u64);
     let after = members.map(|members| format::count(members + u64::from(more)));
     Some(Loss {
         verb: "Join group",
         of: Named::Group,
-        name: group.group.clone(),
-        warning: "This group already exists. klar's members take over some of its partitions, and its \
-                  application never receives the records that they commit.",
+        name: name.to_owned(),
+        warning: "If an application uses this group, klar's members take over some of its partitions, and it \
+                  never receives the records that they commit.",
         rows: vec![row(
             "Members",
             members.map(format::count),
@@ -341,6 +348,20 @@ fn abort(picture: &ClusterSnapshot, id: &str) -> Loss {
         warning: "Consumers with read_committed never receive its records, and its producer is fenced. This \
                   cannot be undone.",
         rows,
+    }
+}
+
+/// A new producer aborts the open transaction of its id. The picture may not list the id, so klar always asks.
+fn fence(picture: &ClusterSnapshot, id: &str) -> Loss {
+    let holder = picture
+        .transaction(id)
+        .map(|one| format!("producer {}", one.producer_id));
+    Loss {
+        verb: "Take transactional id",
+        of: Named::Transaction,
+        name: id.to_owned(),
+        warning: "If an application uses this id, its producer is fenced and its open transaction is aborted.",
+        rows: vec![row("Used by", holder, "klar's producer")],
     }
 }
 

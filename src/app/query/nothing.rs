@@ -1,6 +1,7 @@
 //! Why something shows nothing, read from the picture, and the one thing that helps.
 
 use super::groups::{partitions, state_words, transaction_of};
+use super::reported::has_offsets;
 use super::transactions::holder;
 use crate::app::format;
 use crate::ids::Offset;
@@ -205,6 +206,9 @@ pub fn reads_nothing(picture: &ClusterSnapshot, consumer: &ConsumerSnapshot) -> 
         .filter_map(|one| Some((one, picture.partition(&one.topic, one.partition)?)))
         .collect();
     let first = &own.first()?.0.topic;
+    if !own.iter().all(|(_, p)| has_offsets(p)) {
+        return None;
+    }
     if own.iter().all(|(_, p)| p.log_end == Offset::ZERO) {
         let why = format!("Nobody has written to {first} yet.");
         return Some(because(why, Help::WriteRecord(first.clone())));

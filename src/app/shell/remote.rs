@@ -10,7 +10,6 @@ use crate::app::query::reported::{is_blank, is_unreachable, remote_broker};
 use crate::app::scene::Scene;
 use crate::app::state::{ClusterTab, Dialog, Selection, ViewKey};
 use crate::app::theme::{self, Theme, size, space};
-use crate::app::widgets;
 use crate::ids::BrokerId;
 use crate::inspect::{RemoteSnapshot, RemoteState};
 
@@ -94,7 +93,8 @@ pub fn budget(ui: &mut Ui, scene: &mut Scene<'_>, remote: &RemoteSnapshot) {
     }
     // Throttling comes and goes within seconds: a banner would make the view jump.
     if spent.throttled_until.is_some_and(|until| until > scene.now) {
-        widgets::badge(ui, "throttled by the cluster", Theme::of(ui).warning);
+        let text = RichText::new("throttled by the cluster").font(theme::small_heading());
+        ui.label(text.color(Theme::of(ui).warning));
     }
 }
 

@@ -28,7 +28,7 @@ const TOPICS: &[Column] = &[
     Column::number("partitions", 64.0).goes(1),
     Column::number("leaders only", 92.0),
     Column::number("all replicas", 92.0),
-    Column::number("share of logs", 140.0).goes(2),
+    Column::number("share of logs", 140.0).goes(1),
 ];
 /// The directories take at most this share of the view's height.
 const DIRS_SHARE: f32 = 0.4;

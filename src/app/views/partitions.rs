@@ -44,8 +44,8 @@ const HEALTH: &[Column] = &[
 ];
 const MOVES: &[Column] = &[
     Column::text("partition"),
-    Column::fixed("adding", 88.0),
-    Column::fixed("removing", 88.0),
+    Column::fixed("adding", 104.0),
+    Column::fixed("removing", 104.0),
     Column::number("size", 76.0).goes(1),
     Column::number("copied", 72.0),
 ];

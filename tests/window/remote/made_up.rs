@@ -179,6 +179,13 @@ fn place(topic: &mut TopicSnapshot, shift: i32, brokers: i32, reported: Reported
         topic.configs = Arc::default();
     }
     for p in &mut topic.partitions {
+        // One leader has not answered yet.
+        let is_known = is_known && !(topic.name == "orders" && p.index.0 == 2);
+        let reported = if is_known {
+            reported
+        } else {
+            Reported::Placement
+        };
         let ids = [0, 1, 2].map(|nth| BrokerId(FIRST + (shift + p.index.0 + nth) % brokers));
         let is_moving = topic.name == "payments" && p.index.0 == 0;
         let adding = ids[2..]

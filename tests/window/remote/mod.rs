@@ -1,6 +1,7 @@
 //! The window on a remote cluster: it shows only what is reported, and asks only for the rows in view.
 
 mod gate;
+mod live;
 pub mod made_up;
 
 use std::sync::Arc;

@@ -90,13 +90,19 @@ impl Card<'_> {
 
     /// Every replica with its records.
     fn lanes(&self, ui: &Ui, scene: &mut Scene<'_>) {
+        let wider = self.wider_numbers(ui, scene);
+        let parts_of = |rect: Rect| {
+            let mut parts = Parts::of(rect.with_max_x(rect.right() - wider), self.notes());
+            parts.number.max.x = rect.right();
+            parts
+        };
         let body = card_body(self.rect);
         let (mut quads, mut dim, mut gaps) = (Vec::new(), Vec::new(), Vec::new());
         for (nth, row) in self.rows.iter().enumerate() {
             let rect = self.fit.place(body, self.rows.len(), nth);
             let response = self.answer(ui, scene, row, rect);
             self.row_ground(ui, scene, row, rect, response.hovered());
-            let mut parts = Parts::of(rect, self.notes());
+            let mut parts = parts_of(rect);
             let lost = lost_of(scene, row);
             gaps.extend(lost.and_then(|lost| Gap::carve(ui, row, lost, &mut parts)));
             let into = match row.role {
@@ -114,8 +120,21 @@ impl Card<'_> {
         gaps.iter().for_each(|gap| gap.draw(ui));
         for (nth, row) in self.rows.iter().enumerate() {
             let rect = self.fit.place(body, self.rows.len(), nth);
-            self.row_words(ui, row, &Parts::of(rect, self.notes()));
+            self.row_words(ui, row, &parts_of(rect));
         }
+    }
+
+    /// The extra room that a remote cluster's log ends need, with their `≈` and many digits.
+    fn wider_numbers(&self, ui: &Ui, scene: &Scene<'_>) -> f32 {
+        if !scene.is_remote() {
+            return 0.0;
+        }
+        let furthest = self.rows.iter().map(Row::furthest).max().unwrap_or(0);
+        let text = format!("≈ {}", format::signed(furthest));
+        let laid = ui
+            .painter()
+            .layout_no_wrap(text, theme::mono_small(), Theme::of(ui).muted);
+        (laid.size().x - measure::NUMBER).max(0.0)
     }
 
     fn notes(&self) -> bool {

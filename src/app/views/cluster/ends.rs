@@ -67,10 +67,15 @@ pub struct Cards<'a, 'p> {
 pub fn sides(picture: &ClusterSnapshot, area: Rect) -> Sides {
     let readers = groups::client_ids(picture);
     let brokers = picture.brokers.len();
-    Sides::new(area, brokers, groups::are_there(picture), |apart| {
+    let mut sides = Sides::new(area, brokers, groups::are_there(picture), |apart| {
         let nobody = BTreeSet::new();
         clients::are_there(picture, if apart { &readers } else { &nobody })
-    })
+    });
+    // No wires run between remote brokers, so the cards take the gutter's room.
+    if picture.remote.is_some() && brokers > 1 && Layout::stacks(brokers) && !sides.have_groups() {
+        sides.brokers.max.x += measure::GUTTER;
+    }
+    sides
 }
 
 impl<'a, 'p> Cards<'a, 'p> {

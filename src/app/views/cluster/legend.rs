@@ -105,6 +105,9 @@ impl Legend {
 
     /// From an empty log to the largest.
     fn heat(&self, ui: &mut Ui) {
+        if ui.available_width() < measure::TILE_LEGEND[0] * HEATS as f32 + measure::NOTE {
+            return;
+        }
         if self.is_remote && self.largest == 0 {
             return entry(ui, "no sizes reported");
         }

@@ -30,7 +30,7 @@ const BROKERS: &[Column] = &[
     Column::fixed("state", 80.0),
     Column::number("leads", 56.0),
     Column::number("replicas", 56.0),
-    Column::number("out of ISR", 64.0).goes(2),
+    Column::number("out of ISR", 64.0).goes(1),
 ];
 const QUORUM: &[Column] = &[
     Column::fixed("node", 48.0),

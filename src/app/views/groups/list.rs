@@ -35,6 +35,25 @@ static COLUMNS: [Column; 8] = [
     Column::words("coordinator", 68.0),
 ];
 
+/// Remote groups have long names and large lags, so type and assignor are left to the inspector.
+static REMOTE: [Column; 6] = [
+    Column::words("group", 0.0),
+    Column::words("state", 116.0),
+    Column::numbers("members", 54.0),
+    Column::numbers("lag", 96.0),
+    Column::words("lag over time", 76.0),
+    Column::words("coordinator", 76.0),
+];
+/// The place of each of these in [`COLUMNS`].
+const REMOTE_SORTS: [usize; 6] = [BY_NAME, 2, BY_MEMBERS, BY_LAG, BY_TREND, 7];
+
+fn columns(ui: &Ui, scene: &Scene<'_>) -> &'static [Column] {
+    match scene.is_remote() {
+        true => table::fitting(&REMOTE, ui.available_width() - theme::size::FIELD_NUMBER),
+        false => &COLUMNS,
+    }
+}
+
 /// Columns by their numbers.
 const BY_NAME: usize = 0;
 const BY_MEMBERS: usize = 4;
@@ -91,8 +110,16 @@ impl GroupList {
                 "klar reads members and lag only for groups in view. The others come last.",
             );
         }
-        let sorted = Some((self.sort, self.descending));
-        if let Some(column) = table::header(ui, &COLUMNS, sorted) {
+        let remote = REMOTE_SORTS
+            .iter()
+            .position(|sort| scene.is_remote() && *sort == self.sort);
+        let sorted = Some((remote.unwrap_or(self.sort), self.descending));
+        if let Some(column) = table::header(ui, columns(ui, scene), sorted) {
+            let column = if scene.is_remote() {
+                REMOTE_SORTS[column]
+            } else {
+                column
+            };
             // Words read best from A, numbers from the largest.
             let number = (BY_MEMBERS..=BY_TREND).contains(&column);
             self.descending = if self.sort == column {
@@ -147,7 +174,7 @@ impl GroupList {
             scene.state.select(group);
         }
         let rows = table::Rows {
-            columns: &COLUMNS,
+            columns: columns(ui, scene),
             count: self.ordered.len(),
             selected,
             reveal: step != 0,
@@ -227,7 +254,9 @@ fn order(groups: &mut [&GroupSnapshot], scene: &Scene<'_>, sort: usize) {
 fn row(cells: &mut table::Cells<'_>, scene: &Scene<'_>, theme: &Theme, group: &GroupSnapshot) {
     let history = scene.history.groups();
     cells.text(&group.group, theme::body(), theme.text);
-    cells.text(kind_word(group.kind), theme::body(), theme.muted);
+    if !scene.is_remote() {
+        cells.text(kind_word(group.kind), theme::body(), theme.muted);
+    }
     let ink = match group.state.as_str() {
         _ if group.orphaned => theme.bad,
         "Stable" => theme.ok,
@@ -240,7 +269,9 @@ fn row(cells: &mut table::Cells<'_>, scene: &Scene<'_>, theme: &Theme, group: &G
         state_words(&group.state)
     };
     cells.text(&state, theme::body(), ink);
-    cells.text(&group.assignor, theme::body(), theme.muted);
+    if !scene.is_remote() {
+        cells.text(&group.assignor, theme::body(), theme.muted);
+    }
     match group.members.len() {
         _ if !reported::is_described(scene.picture, group) => cells.mono_muted(reported::DASH),
         0 => cells.mono_muted("0"),

@@ -92,7 +92,8 @@ impl ConfigTab {
         topic: &TopicSnapshot,
         config: &ConfigValue,
     ) {
-        ui.horizontal(|ui| {
+        ui.horizontal_wrapped(|ui| {
+            ui.style_mut().wrap_mode = Some(egui::TextWrapMode::Extend);
             ui.set_min_height(size::CONTROL);
             let theme = Theme::of(ui);
             let ink = if config.set { theme.text } else { theme.muted };
