@@ -123,6 +123,13 @@ impl<'a> Settings<'a> {
 
     /// An error in this key's value.
     pub fn wrong(&self, key: &str, why: impl std::fmt::Display) -> ConfigError {
+        let why = match self.raw(key).filter(|_| key != "sasl.jaas.config") {
+            Some(value) if value.starts_with(['"', '\'']) => {
+                format!("{why}. Quotation marks count as part of a value")
+            }
+            Some(value) if value.contains(" #") => format!("{why}. A comment needs its own line"),
+            _ => why.to_string(),
+        };
         let line = self.values.get(key).and_then(|(_, line)| *line);
         ConfigError::new(match (self.file, line) {
             (Some(file), Some(line)) => format!("{}, line {line}: {key}: {why}", file.display()),

@@ -72,6 +72,8 @@ fn a_mistake_is_named_with_its_line() {
     let cases = [
         ("security.protocol=TLS", "\"TLS\" is not one of PLAINTEXT, SSL"),
         ("security.protocol=SSL\\\nssl.key.password=key-secret", "is not one of"),
+        ("security.protocol=\"SSL\"", "Quotation marks count"),
+        ("bootstrap.servers=kafka:1 # staging", "its own line"),
         ("bootstrap.servers=kafka:port", "is not HOST:PORT"),
         ("bootstrap.servers=alice:a-secret@kafka:1", "without a user"),
         ("ssl.keystore.location=C:\\users\\me", "Write a backslash as"),

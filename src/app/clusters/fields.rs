@@ -220,7 +220,7 @@ impl Fields {
     fn draw_tls(&mut self, facts: &mut Facts) -> bool {
         let note = "PEM, PKCS12 or JKS. Leave it empty to trust this system's authorities.";
         let mut enter = file_row(facts, &mut self.ca, "CA certificate", "CA file", note);
-        facts.custom("Mutual TLS", |ui| {
+        facts.field("Mutual TLS", |ui| {
             ui.checkbox(&mut self.has_certificate, "Present a client certificate");
         });
         if self.has_certificate {
