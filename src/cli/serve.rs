@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use serde::Serialize;
 
 use super::options::Options;
-use crate::cluster::{Cluster, ClusterEnd, going_down};
+use crate::cluster::{Cluster, ClusterEnd, PortChoice, going_down};
 use crate::inspect::{one_line, open_to_others};
 use crate::system::shows_colours;
 
@@ -70,10 +70,15 @@ fn fill(options: &Options, cluster: &Cluster) -> Result<bool, String> {
 
 /// Starts the cluster the options describe. With a window a crashed broker stays to be looked at.
 pub fn start(options: &Options, has_window: bool) -> Result<Cluster, String> {
+    start_on(options, has_window, PortChoice::Last)
+}
+
+/// The same, with the ports to take unless `--port` names one.
+pub fn start_on(options: &Options, has_window: bool, ports: PortChoice) -> Result<Cluster, String> {
     let mut config = options.cluster()?;
     config.stay_after_crash = has_window;
-    let again = options.port.is_none();
-    let started = Cluster::start_advertised(config, again, options.advertise.as_ref());
+    let ports = options.port.map_or(ports, |_| PortChoice::Configured);
+    let started = Cluster::start_advertised(config, ports, options.advertise.as_ref());
     let cluster = started.map_err(|error| error.to_string())?;
     // Who reads that klar is ready may stop it at once.
     cluster.stop_on_signals();

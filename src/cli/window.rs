@@ -7,7 +7,7 @@ use super::options::Options;
 use super::serve;
 use crate::access::Profile;
 use crate::app::{self, RunError, Saved, WindowOptions};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, PortChoice};
 use crate::source::live::LiveSource;
 use crate::source::recorded::RecordedSource;
 use crate::source::recording::Recording;
@@ -143,11 +143,10 @@ fn show_another(options: &Options, profile: Profile) -> Result<ExitCode, String>
 /// is restarting, and a temporary directory if another klar has the usual one.
 fn start_aside(options: &Options) -> Result<Cluster, String> {
     let mut options = options.clone();
-    options.port = options.port.or(Some(0));
-    match serve::start(&options, true) {
+    match serve::start_on(&options, true, PortChoice::Temporary) {
         Err(why) if options.data_dir.is_none() && !options.ephemeral => {
             options.ephemeral = true;
-            let cluster = serve::start(&options, true)?;
+            let cluster = serve::start_on(&options, true, PortChoice::Temporary)?;
             tracing::info!("this window's own cluster is temporary: {why}");
             Ok(cluster)
         }

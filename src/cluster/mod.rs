@@ -142,13 +142,23 @@ struct Running {
     thread: Option<JoinHandle<ClusterEnd>>,
 }
 
+/// Which ports a start takes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum PortChoice {
+    Configured,
+    /// Those that the directory had, if it had any.
+    Last,
+    /// Any free ones. The directory keeps its last ports for the next start.
+    Temporary,
+}
+
 impl Cluster {
     /// Starts everything and returns when clients can connect.
     ///
     /// # Errors
     /// The directory is in use or cannot be opened, or no port can.
     pub fn start(config: ClusterConfig) -> Result<Cluster, StartError> {
-        start::start(config, false, None)
+        start::start(config, PortChoice::Configured, None)
     }
 
     /// As [`Cluster::start`], but brokers listen where they did when the directory was last used, as far as those
@@ -157,16 +167,16 @@ impl Cluster {
     /// # Errors
     /// As [`Cluster::start`].
     pub fn start_again(config: ClusterConfig) -> Result<Cluster, StartError> {
-        start::start(config, true, None)
+        start::start(config, PortChoice::Last, None)
     }
 
     /// As one of the two above, with one more listener.
     pub(crate) fn start_advertised(
         config: ClusterConfig,
-        again: bool,
+        ports: PortChoice,
         advertise: Option<&Advertise>,
     ) -> Result<Cluster, StartError> {
-        start::start(config, again, advertise)
+        start::start(config, ports, advertise)
     }
 
     /// From now on the program exits when the cluster has ended, whatever its main thread does.

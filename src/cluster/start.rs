@@ -23,8 +23,8 @@ use super::picture::fuse_topics::FusedTopics;
 use super::picture::show::Show;
 use super::wires::EVENTS_QUEUED;
 use super::{
-    Advertise, Cluster, ClusterConfig, ClusterEnd, ClusterFacts, ClusterLink, MAX_BROKERS, Running,
-    TIME_LIMIT, chance, ephemeral,
+    Advertise, Cluster, ClusterConfig, ClusterEnd, ClusterFacts, ClusterLink, MAX_BROKERS,
+    PortChoice, Running, TIME_LIMIT, chance, ephemeral,
 };
 use crate::broker::without_effect;
 use crate::ids::{BrokerId, Time, TopicId};
@@ -102,20 +102,23 @@ fn tell_ignored(settings: &[(String, String)]) {
     }
 }
 
-/// Starts a cluster, with `again` on the ports its directory had.
+/// Starts a cluster.
 pub fn start(
     config: ClusterConfig,
-    again: bool,
+    choice: PortChoice,
     advertise: Option<&Advertise>,
 ) -> Result<Cluster, StartError> {
     let refused = |why: Refused| StartError::Broker(why.to_string());
-    let plan = Plan::new(&config, advertise).map_err(refused)?;
+    let mut plan = Plan::new(&config, advertise).map_err(refused)?;
+    if choice == PortChoice::Temporary {
+        plan.take_any_ports();
+    }
     let connections = connections_allowed(raise_limit());
     let home = Home::open(config.data_dir.as_deref())?;
     let identity = Identity::load_or_create(&mut RealDisk::default(), &home.dir, new_cluster_id)?;
     let roster = roster(&home.dir, &config)?;
     let count = u16::try_from(roster.brokers.len()).unwrap_or(u16::MAX);
-    let had = match again {
+    let had = match choice == PortChoice::Last {
         true => Ports::load(&mut RealDisk::default(), &home.dir)?,
         false => Ports::default(),
     };

@@ -3,6 +3,8 @@
 
 #![allow(clippy::unwrap_used)]
 
+#[cfg(all(feature = "window", target_os = "linux"))]
+mod command_line;
 mod connections;
 mod files;
 mod mock;

@@ -211,6 +211,15 @@ impl Plan {
         listeners.any(|listener| !listener.ip.is_loopback())
     }
 
+    /// Gives free ports to the listeners that need no certain ones, for this start only.
+    pub fn take_any_ports(&mut self) {
+        for listener in &mut self.listeners {
+            if let Wish::LastOr(_) = listener.port {
+                listener.port = Wish::Any;
+            }
+        }
+    }
+
     /// Whether the next start looks for the ports of this one.
     pub fn keeps_ports(&self) -> bool {
         let between_brokers = &self.listeners[self.between_brokers()];
