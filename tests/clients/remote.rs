@@ -198,16 +198,14 @@ fn compare(title: &str, apache: &Apache, watcher: &Watcher) {
     assert_eq!(ours, theirs);
 }
 
-fn of_picture(picture: &ClusterSnapshot) -> Facts {
+fn list(ids: &[BrokerId]) -> String {
+    let ids: Vec<String> = ids.iter().map(ToString::to_string).collect();
+    ids.join(",")
+}
+
+fn of_topic(topic: &TopicSnapshot) -> Facts {
     let mut facts = Facts::new();
     let mut put = |what: String, value: &dyn ToString| facts.insert(what, value.to_string());
-    let list = |ids: &[BrokerId]| {
-        ids.iter()
-            .map(ToString::to_string)
-            .collect::<Vec<_>>()
-            .join(",")
-    };
-    let topic = picture.topic(TOPIC).unwrap();
     put(
         "retention.ms".into(),
         &topic
@@ -246,6 +244,12 @@ fn of_picture(picture: &ClusterSnapshot) -> Facts {
             );
         }
     }
+    facts
+}
+
+fn of_picture(picture: &ClusterSnapshot) -> Facts {
+    let mut facts = of_topic(picture.topic(TOPIC).unwrap());
+    let mut put = |what: String, value: &dyn ToString| facts.insert(what, value.to_string());
     for group in &picture.groups {
         for lag in group.lags(picture) {
             let owner = lag.owner.map_or("-", |member| &member.client_id);
