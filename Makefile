@@ -28,7 +28,7 @@ help:
 	@echo 'make frames   what a frame of the window costs, in milliseconds'
 	@echo 'make fuzz     every fuzz target (SECONDS=600 each)'
 	@echo 'make dist     every package to download, checked, in target/dist (ARGS=deb for one of them)'
-	@echo 'make windows  see that klar, without its window, still compiles for Windows'
+	@echo 'make windows  see that klar still compiles for Windows'
 	@echo 'make manual   write the tables of docs/ anew from the program'
 	@echo 'make looks    keep how the window looks now as what tests compare with'
 	@echo 'make image    the headless klar as a container image, in a file that docker and podman load (Linux)'
@@ -128,4 +128,4 @@ WINDOWS := x86_64-pc-windows-gnu
 windows: build-packages
 	@.ci/packages gcc-mingw-w64-x86-64=x86_64-w64-mingw32-gcc
 	@rustup target list --installed | grep -q $(WINDOWS) || rustup target add $(WINDOWS)
-	cargo check --locked --no-default-features --target $(WINDOWS)
+	cargo check --locked --target $(WINDOWS)
