@@ -104,6 +104,9 @@ impl CallError {
             Some(E::InvalidTransactionTimeout) => {
                 "Choose a shorter transaction timeout, or raise transaction.max.timeout.ms of the brokers."
             }
+            Some(E::TopicAuthorizationFailed | E::GroupAuthorizationFailed | E::ClusterAuthorizationFailed) => {
+                "Ask the cluster's administrator for this permission."
+            }
             Some(E::KafkaStorageError) => "Free space on the disk; the broker resumes by itself.",
             Some(code) if code.retriable() => "Try again in a moment.",
             _ => "See the broker's log for the cause.",

@@ -17,11 +17,13 @@ mod partitioner;
 mod producer;
 mod reach;
 mod template;
+mod throttle;
 
 pub use admin::{
     AbortAnswer, AbortRequest, Admin, AdminAnswer, AdminRequest, ConfigEntry, OperationId, Placed,
     Placement, TransactionAdmin,
 };
+pub(crate) use admin::{Call, Caller};
 pub use cluster_view::{ClusterView, PartitionView, TopicView};
 pub(crate) use consumer::aborted;
 pub use consumer::{
@@ -39,6 +41,7 @@ pub use producer::{
     Delivery, GroupMetadata, OutOfTurn, Producer, ProducerConfig, ProducerRecord, SendError,
     SendId, TransactionEvent, TransactionPhase,
 };
+pub(crate) use producer::{Stamp, record_bytes};
 pub use reach::{Address, LinksConfig};
 pub use template::{Template, TemplateError};
 

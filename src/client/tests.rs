@@ -33,6 +33,7 @@ pub struct Scripted {
     pub dead: BTreeSet<u16>,
     pub log_start: i64,
     highest_produce: i16,
+    throttle_ms: i32,
     producer_ids: i64,
     /// Producer id, epoch and sequence to base offset, as a broker remembers them.
     remembered: BTreeMap<(String, i32, i64, i32), i64>,
@@ -55,6 +56,7 @@ impl Scripted {
             dead: BTreeSet::new(),
             log_start: 0,
             highest_produce: 13,
+            throttle_ms: 0,
             producer_ids: 0,
             remembered: BTreeMap::new(),
             seen: Vec::new(),
@@ -230,7 +232,10 @@ impl Scripted {
 
     fn produce(&mut self, me: i32, r: &mut Reader, w: &mut Writer, version: i16) -> bool {
         let request = produce::ProduceRequest::decode(r, version).unwrap();
-        let mut answer = produce::ProduceResponse::default();
+        let mut answer = produce::ProduceResponse {
+            throttle_time_ms: self.throttle_ms,
+            ..Default::default()
+        };
         for topic in request.topic_data {
             let name = self.name_of(topic.name.clone(), topic.topic_id);
             let mut responses = Vec::new();
@@ -311,7 +316,10 @@ impl Scripted {
 
     fn fetch(&self, r: &mut Reader, w: &mut Writer, version: i16) {
         let request = fetch::FetchRequest::decode(r, version).unwrap();
-        let mut answer = fetch::FetchResponse::default();
+        let mut answer = fetch::FetchResponse {
+            throttle_time_ms: self.throttle_ms,
+            ..Default::default()
+        };
         for topic in request.topics {
             let name = self.name_of(topic.topic.clone(), topic.topic_id);
             let mut partitions = Vec::new();
@@ -1019,4 +1027,24 @@ fn a_record_for_a_partition_that_is_gone_fails_soon_unless_the_producer_looks_ag
     producer.send(rig.now, last()).unwrap();
     let delivered = rig.run(&mut producer, Producer::poll_delivery);
     assert!(delivered.outcome.is_ok(), "{delivered:?}");
+}
+
+#[test]
+fn producer_and_consumer_wait_as_long_as_a_quota_asks_kip_219() {
+    let mut rig = Rig::new(Scripted::new(1, "t", 1));
+    rig.cluster.throttle_ms = 7_000;
+    let mut producer = producer(ProducerSettings::default());
+    let written = [(); 2].map(|()| {
+        deliver(&mut rig, &mut producer, "t", 1);
+        rig.now
+    });
+    let mut consumer = Consumer::new(ConsumerConfig::new(links()));
+    consumer.assign(rig.now, "t", PartitionIndex(0), Start::Earliest);
+    let read = [(); 2].map(|()| {
+        rig.run(&mut consumer, Consumer::poll_event);
+        rig.now
+    });
+    for [first, second] in [written, read] {
+        assert_eq!(second, first.plus_ms(7_000));
+    }
 }

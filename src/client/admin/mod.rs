@@ -5,12 +5,14 @@
 //! a request whose answer was lost is sent again, so creating what was created just before is reported as
 //! existing, as Kafka's own admin does.
 
+mod caller;
 mod placement;
 mod requests;
 mod transactions;
 
 use std::collections::{BTreeMap, VecDeque};
 
+pub(crate) use caller::{Call, Caller};
 pub use placement::{Placed, Placement};
 pub use transactions::{AbortAnswer, AbortRequest, TransactionAdmin};
 

@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, VecDeque};
 pub use self::fetched::{Fetched, Visited};
 use super::links::{Answer, Links, Ticket};
 use super::machine::OverLinks;
+use super::throttle::Throttles;
 use super::{CallError, ClusterView, LinksConfig};
 use crate::ids::{BrokerId, Offset, PartitionIndex, Time};
 use crate::inspect::Isolation;
@@ -115,6 +116,7 @@ pub struct Consumer {
     assigned: BTreeMap<Place, Assigned>,
     questions: Vec<Question>,
     sent: BTreeMap<Ticket, Sent>,
+    throttles: Throttles,
     events: VecDeque<ConsumerEvent>,
     next_number: u64,
     last_step: Time,
@@ -171,6 +173,7 @@ impl Consumer {
             assigned: BTreeMap::new(),
             questions: Vec::new(),
             sent: BTreeMap::new(),
+            throttles: Throttles::default(),
             events: VecDeque::new(),
             next_number: 0,
             last_step: Time(i64::MIN),
@@ -291,6 +294,11 @@ impl Consumer {
         &self.links.cluster
     }
 
+    /// Whether a broker's quota holds fetches back.
+    pub(crate) fn is_throttled(&self, now: Time) -> bool {
+        self.throttles.ends().any(|end| end > now)
+    }
+
     fn ask(&mut self, now: Time, place: Place, at: Start, seek: u64, moved_from: Option<Offset>) {
         self.questions.push(Question {
             place,
@@ -387,6 +395,7 @@ impl OverLinks for Consumer {
         // What was due at the last step was done then, or waits for something else in this list.
         pauses
             .chain(questions.flatten())
+            .chain(self.throttles.ends())
             .filter(|at| *at > self.last_step)
             .chain(self.links.next_wakeup())
             .min()

@@ -165,7 +165,7 @@ impl Consumer {
         }
         for (leader, places) in by_leader {
             let busy = |sent: &Sent| matches!(sent, Sent::Fetch { leader: l, .. } if *l == leader);
-            if !self.sent.values().any(busy) {
+            if !self.sent.values().any(busy) && !self.throttles.holds(now, leader) {
                 self.fetch(now, leader, places);
             }
         }
@@ -231,7 +231,7 @@ impl Consumer {
     pub(super) fn on_answer(&mut self, now: Time, answer: Answer) {
         match self.sent.remove(&answer.ticket) {
             Some(Sent::Offsets(questions)) => self.on_offsets(now, answer, questions),
-            Some(Sent::Fetch { places, .. }) => self.on_fetched(now, answer, places),
+            Some(Sent::Fetch { leader, places }) => self.on_fetched(now, leader, answer, places),
             None => {}
         }
     }
@@ -334,9 +334,18 @@ impl Consumer {
         }
     }
 
-    fn on_fetched(&mut self, now: Time, answer: Answer, places: Vec<(Place, u64)>) {
+    fn on_fetched(
+        &mut self,
+        now: Time,
+        leader: BrokerId,
+        answer: Answer,
+        places: Vec<(Place, u64)>,
+    ) {
         let mut reader = answer.reader;
         let decoded = FetchResponse::decode(&mut reader, answer.version);
+        if let Ok(response) = &decoded {
+            self.throttles.note(now, leader, response.throttle_time_ms);
+        }
         let Some(response) = decoded.ok().filter(|response| response.error_code == 0) else {
             for (place, seek) in places {
                 self.fetch_again(now, &place, seek);

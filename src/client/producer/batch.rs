@@ -31,6 +31,8 @@ pub struct Batch {
     /// When its first record was handed over.
     pub created: Time,
     pub stamp: Option<Stamp>,
+    /// Its records and its stamp never change.
+    pub is_fixed: bool,
     /// Nobody told what became of an attempt: it may be in the log under its stamp.
     pub maybe_stored: bool,
     /// Times it was sent.
@@ -62,6 +64,7 @@ impl Batch {
             buffered: 0,
             created: now,
             stamp: None,
+            is_fixed: false,
             maybe_stored: false,
             attempts: 0,
             resets: 0,
@@ -123,7 +126,7 @@ impl Batch {
         let Contents::Encoded(bytes) = &self.contents else {
             return None;
         };
-        if self.ids.len() < 2 {
+        if self.ids.len() < 2 || self.is_fixed {
             return None;
         }
         let half = self.ids.len() / 2;

@@ -9,12 +9,14 @@ mod batch;
 mod coordinators;
 mod queue;
 mod requests;
+mod stamped;
 mod transactions;
 
 use std::collections::{BTreeMap, VecDeque};
 
 use thiserror::Error;
 
+pub(crate) use self::batch::Stamp;
 pub use self::transactions::{GroupMetadata, OutOfTurn, TransactionEvent, TransactionPhase};
 
 use self::batch::{Batch, header_slices};
@@ -22,8 +24,9 @@ use self::queue::Queue;
 use self::transactions::Transactions;
 use super::links::{Answer, Links, Ticket};
 use super::machine::OverLinks;
+use super::throttle::Throttles;
 use super::{CallError, LinksConfig, Partitioner};
-use crate::ids::{Offset, PartitionIndex, ProducerEpoch, ProducerId, Time};
+use crate::ids::{BrokerId, Offset, PartitionIndex, ProducerEpoch, ProducerId, Time};
 use crate::inspect::{Acks, Compression, ProducerSettings};
 use crate::wire::ErrorCode;
 use crate::wire::records::{BatchBuilder, Codec};
@@ -138,7 +141,8 @@ pub struct Producer {
     identity: Identity,
     /// Of a producer with a `transactional.id`.
     transactions: Option<Box<Transactions>>,
-    sent: BTreeMap<Ticket, Vec<SentBatch>>,
+    sent: BTreeMap<Ticket, (BrokerId, Vec<SentBatch>)>,
+    throttles: Throttles,
     deliveries: VecDeque<Delivery>,
     buffered_bytes: usize,
     next_id: u64,
@@ -186,6 +190,7 @@ impl Producer {
             identity,
             transactions: None,
             sent: BTreeMap::new(),
+            throttles: Throttles::default(),
             deliveries: VecDeque::new(),
             buffered_bytes: 0,
             next_id: 0,
@@ -502,7 +507,7 @@ impl Identity {
 }
 
 /// Bytes a record may take in a batch.
-fn record_bytes(record: &ProducerRecord) -> usize {
+pub(crate) fn record_bytes(record: &ProducerRecord) -> usize {
     BatchBuilder::record_bytes(
         record.key.as_deref(),
         record.value.as_deref(),
@@ -557,6 +562,7 @@ impl OverLinks for Producer {
         // What was due at the last step was done then, or waits for something else in this list.
         due.chain(limits)
             .chain(identity)
+            .chain(self.throttles.ends())
             .chain(self.transaction_wakeups())
             .filter(|at| *at > self.last_step)
             .chain(self.links.next_wakeup())

@@ -113,6 +113,9 @@ impl Producer {
     }
 
     fn send_to(&mut self, now: Time, leader: BrokerId, destinations: &[Destination]) {
+        if self.throttles.holds(now, leader) {
+            return;
+        }
         let Some(link) = self.links.link_to(now, leader) else {
             return;
         };
@@ -150,7 +153,7 @@ impl Producer {
         let api = (ApiKey::Produce, version);
         match (self.links.send(now, link, api, ticket, write), ticket) {
             (Ok(()), Some(ticket)) => {
-                self.sent.insert(ticket, batches);
+                self.sent.insert(ticket, (leader, batches));
                 if let Some(transactions) = &mut self.transactions {
                     transactions.started = true;
                 }
@@ -227,7 +230,7 @@ impl Producer {
         let Some(answer) = self.take_coordinators(now, answer) else {
             return;
         };
-        let Some(batches) = self.sent.remove(&answer.ticket) else {
+        let Some((leader, batches)) = self.sent.remove(&answer.ticket) else {
             return;
         };
         let mut reader = answer.reader;
@@ -240,6 +243,7 @@ impl Producer {
             }
             return;
         };
+        self.throttles.note(now, leader, response.throttle_time_ms);
         let mut answers = BTreeMap::new();
         for topic in response.responses {
             let name = if answer.version > LAST_VERSION_WITH_NAMES {
@@ -296,7 +300,8 @@ impl Producer {
                 not_before: now.plus_ms(FIRST_PAUSE_MS),
             };
         }
-        for sent in self.sent.remove(&ticket).unwrap_or_default() {
+        let lost = self.sent.remove(&ticket).map(|(_, batches)| batches);
+        for sent in lost.unwrap_or_default() {
             self.settle(now, sent, |_, _| Outcome::Unknown(why.to_owned()));
         }
     }
@@ -420,6 +425,7 @@ fn judge(
             // elsewhere would be stored twice (P1).
             match batch.maybe_stored {
                 true => Outcome::Again(why),
+                false if batch.is_fixed => failed(answer.error_message),
                 false => Outcome::IdentityLost(why),
             }
         }

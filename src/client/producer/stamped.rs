@@ -1,0 +1,32 @@
+//! Batches whose producer id and sequence the caller chooses, so that a later process can repeat them (KIP-98).
+
+use super::batch::{Batch, Stamp};
+use super::{Identity, Producer, ProducerRecord, SendId, record_bytes};
+use crate::ids::{PartitionIndex, Time};
+use crate::wire::records::Codec;
+
+impl Producer {
+    /// Hands over records as exactly one batch with one [`Delivery`](super::Delivery). The batch is never split and never
+    /// gets another stamp. The caller limits its size, and does not use [`send`](Self::send) on the same producer.
+    pub(crate) fn send_stamped(
+        &mut self,
+        now: Time,
+        (topic, partition): (&str, PartitionIndex),
+        stamp: Stamp,
+        codec: Codec,
+        records: &[ProducerRecord],
+    ) {
+        let mut batch = Batch::new(now, codec, false);
+        for (index, record) in (0..).zip(records) {
+            batch.push(SendId(index), now, record);
+            batch.buffered += record_bytes(record);
+        }
+        batch.stamp = Some(stamp);
+        batch.is_fixed = true;
+        self.buffered_bytes += batch.buffered;
+        self.identity = Identity::Known(stamp.id, stamp.epoch);
+        self.links.want_topic(now, topic);
+        let queues = self.topics.entry(topic.to_owned()).or_default();
+        queues.entry(partition).or_default().ready.push_back(batch);
+    }
+}
