@@ -318,6 +318,8 @@ const ROOMS: &[(&str, Rooms)] = &[
             ("start_file", &["concluded", "link", "listeners", "way"]),
             // Records of files into topics and back.
             ("transfers", &["browse", "concluded", "link", "way"]),
+            // Records from one cluster to another.
+            ("copying", &["admin", "browse", "transfers", "way"]),
             // What a test does with it.
             ("embedded", &["blocking", "link", "start_file"]),
             // The loop of a cluster that klar does not run.

@@ -10,39 +10,15 @@ use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 
 use crate::ids::Time;
-
-/// A whole number with thousands separators: `1,042`.
-pub fn count(number: u64) -> String {
-    group(&number.to_string())
-}
+pub use crate::inspect::amounts::{bytes, count, counted};
 
 /// A signed whole number with thousands separators.
 pub fn signed(number: i64) -> String {
-    let digits = group(&number.unsigned_abs().to_string());
+    let digits = count(number.unsigned_abs());
     if number < 0 {
         format!("\u{2212}{digits}")
     } else {
         digits
-    }
-}
-
-fn group(digits: &str) -> String {
-    let mut grouped = String::with_capacity(digits.len() + digits.len() / 3);
-    for (index, digit) in digits.chars().enumerate() {
-        if index > 0 && (digits.len() - index).is_multiple_of(3) {
-            grouped.push(',');
-        }
-        grouped.push(digit);
-    }
-    grouped
-}
-
-/// A number with its noun: `1 topic`, `3 topics`.
-pub fn counted(number: u64, one: &str) -> String {
-    if number == 1 {
-        format!("1 {one}")
-    } else {
-        format!("{} {one}s", count(number))
     }
 }
 
@@ -61,25 +37,6 @@ pub fn capitalized(text: &str) -> String {
     let mut letters = text.chars();
     let first = letters.next().into_iter().flat_map(char::to_uppercase);
     first.chain(letters).collect()
-}
-
-/// A size in bytes: `812 B`, `9.4 MiB`.
-pub fn bytes(size: u64) -> String {
-    const UNITS: [&str; 5] = ["KiB", "MiB", "GiB", "TiB", "PiB"];
-    if size < 1024 {
-        return format!("{size} B");
-    }
-    let mut value = size as f64 / 1024.0;
-    let mut unit = 0;
-    while value >= 1023.95 && unit + 1 < UNITS.len() {
-        value /= 1024.0;
-        unit += 1;
-    }
-    if value < 99.95 {
-        format!("{value:.1} {}", UNITS[unit])
-    } else {
-        format!("{value:.0} {}", UNITS[unit])
-    }
 }
 
 /// A bootstrap string as short as it stays clear: `127.0.0.1:9092,9093` where all hosts are the same.

@@ -155,7 +155,7 @@ fn isolation(text: &str) -> Result<Isolation, String> {
 }
 
 /// A moment in milliseconds since the Unix epoch. One without a time zone is meant in that of this machine.
-fn moment(text: &str) -> Result<i64, String> {
+pub fn moment(text: &str) -> Result<i64, String> {
     if let Ok(ms) = text.parse() {
         return Ok(ms);
     }

@@ -1,9 +1,10 @@
-//! The command line: `klar`, `klar serve`, `klar ctl …`, `klar dump FILE`, `klar sim`.
+//! The command line: `klar`, `klar serve`, `klar ctl …`, `klar copy`, `klar dump FILE`, `klar sim`.
 //!
 //! Prints what was asked for on stdout and everything else on stderr. It decides nothing about Kafka.
 
 mod consume;
 mod control;
+mod copy;
 mod doctor;
 mod environment;
 mod events;
@@ -66,6 +67,8 @@ enum Verb {
     /// Talk to the klar that runs on a data directory
     #[command(subcommand)]
     Ctl(control::Ctl),
+    /// Copy topics, or a slice of their records, from one cluster to another
+    Copy(Box<copy::CopyArguments>),
     /// Print a segment, index, snapshot or checkpoint file
     Dump {
         /// The file, such as DATA_DIR/broker-1/orders-0/00000000000000000000.log
@@ -92,6 +95,7 @@ const START_OPTIONS: &[&str] = &[
 /// What starts nothing, and whether `--data-dir` says something to it.
 const OTHER_VERBS: &[(&str, bool)] = &[
     ("ctl", true),
+    ("copy", true),
     ("dump", false),
     ("sim", false),
     ("plant", false),
@@ -176,6 +180,7 @@ pub fn main() -> ExitCode {
     match arguments.verb {
         Some(Verb::Serve) => serve::run(&arguments.options),
         Some(Verb::Ctl(ctl)) => control::run(&arguments.options, ctl),
+        Some(Verb::Copy(copy)) => copy::run(&arguments.options, &copy),
         Some(Verb::Dump { file }) => dump(&file),
         Some(Verb::Sim(arguments)) => sim::run(&arguments),
         #[cfg(feature = "plants")]

@@ -16,6 +16,7 @@ mod commands;
 mod concluded;
 mod consuming;
 pub mod control;
+pub(crate) mod copying;
 mod core;
 mod embedded;
 mod ephemeral;

@@ -5,6 +5,7 @@
 //! users see of it. There are no files, threads or clocks here.
 
 mod encoding;
+mod fields;
 mod json;
 mod lines;
 mod meaning;
@@ -24,6 +25,7 @@ use std::fmt;
 
 use crate::ids::PartitionIndex;
 
+pub use fields::FieldRules;
 pub use meaning::ALONE;
 pub use names::BASE64;
 pub use reader::RecordReader;

@@ -1,64 +1,138 @@
 //! Copying topics, records and groups' offsets from one cluster to another, as plain data.
 
+use std::collections::BTreeMap;
+use std::fmt;
+use std::str::FromStr;
+
 use serde::{Deserialize, Serialize};
 
 use super::Failure;
+use super::amounts::{bytes, count, counted};
 
-/// What is copied from one cluster to another.
+/// The most that [`CopySlice::last`] may ask for.
+pub const MAX_LAST_RECORDS: u64 = 1_000_000;
+
+/// What to copy. The same plan between the same clusters resumes an unfinished copy.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct CopyPlan {
+    /// Empty means every topic that is not internal.
     pub topics: Vec<CopyTopic>,
-    pub part: CopyPart,
-    /// What becomes of parts of the records on the way.
+    pub slice: CopySlice,
+    /// Applied in order, before a record is sent to the target.
     pub rules: Vec<FieldRule>,
-    /// Groups whose committed offsets are translated and committed there.
-    pub groups: Vec<String>,
-    /// Topics that exist there already get the records, too. Without this they are refused.
-    pub into_existing: bool,
+    /// Leave out a record that a rule cannot be applied to, instead of stopping.
+    pub skip_unreadable: bool,
+    pub groups: CopyGroups,
+    /// Append to topics that already have records on the target.
+    pub append: bool,
+    /// For created topics; they override the source's settings.
+    pub settings: BTreeMap<String, String>,
+    pub replication_factor: Option<i16>,
 }
 
+impl CopyPlan {
+    /// Such as `orders` or `3 topics`.
+    pub fn subject(&self) -> String {
+        match &self.topics[..] {
+            [] => "all topics".to_owned(),
+            [one] => one.from.clone(),
+            many => counted(many.len() as u64, "topic"),
+        }
+    }
+}
+
+/// A topic's name on the source and on the target.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct CopyTopic {
     pub from: String,
-    /// What it is called there.
     pub to: String,
 }
 
-/// Which records of each topic.
+impl CopyTopic {
+    /// A topic that keeps its name.
+    pub fn named(name: &str) -> CopyTopic {
+        CopyTopic {
+            from: name.to_owned(),
+            to: name.to_owned(),
+        }
+    }
+}
+
+impl fmt::Display for CopyTopic {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.from == self.to {
+            true => f.write_str(&self.from),
+            false => write!(f, "{} as {}", self.from, self.to),
+        }
+    }
+}
+
+/// Which records of each topic; the default is all of them.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct CopySlice {
+    /// Milliseconds since the Unix epoch; the end is not included.
+    pub from_ms: Option<i64>,
+    pub until_ms: Option<i64>,
+    /// Text in the key, value or headers, as a search finds it.
+    pub find: String,
+    /// Of the records that remain, the newest across all partitions.
+    pub last: Option<u64>,
+}
+
+/// The groups whose committed offsets are translated and committed on the target.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum CopyPart {
+pub enum CopyGroups {
     #[default]
+    None,
+    /// Every group with an offset in a copied topic.
     All,
-    /// The topics with their settings, without records.
-    Nothing,
-    /// The newest of all partitions together, so many at most.
-    Last(u64),
-    /// Milliseconds since the Unix epoch; the end is not included.
-    Between {
-        from_ms: Option<i64>,
-        until_ms: Option<i64>,
-    },
-    /// Records that contain this text, as a search finds them, so many at most.
-    Found { text: String, limit: u64 },
+    Named(Vec<String>),
 }
 
-/// One rule for personal data: it stays where it is.
+/// Keeps one part of every record from reaching the target.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FieldRule {
-    pub place: FieldPlace,
-    pub how: FieldChange,
+    pub field: Field,
+    pub change: FieldChange,
 }
 
+/// A part of a record. A path leads into JSON; an empty one means the whole key or value.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum FieldPlace {
-    Key,
-    Value,
-    /// A field of a JSON value by its path, such as `customer.email` or `items.*.name`.
-    ValueField(String),
-    /// A header by its key.
+pub enum Field {
+    Key(String),
+    Value(String),
     Header(String),
+}
+
+impl FromStr for Field {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Field, String> {
+        let (part, path) = text.split_once('.').unwrap_or((text, ""));
+        let is_complete = !text.split('.').any(str::is_empty);
+        match part {
+            "key" if is_complete => Ok(Field::Key(path.to_owned())),
+            "value" if is_complete => Ok(Field::Value(path.to_owned())),
+            "header" if !path.is_empty() => Ok(Field::Header(path.to_owned())),
+            _ => {
+                Err("write key, value, header.NAME, or a path such as value.customer.email".into())
+            }
+        }
+    }
+}
+
+impl fmt::Display for Field {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (part, path) = match self {
+            Field::Key(path) => ("key", path),
+            Field::Value(path) => ("value", path),
+            Field::Header(name) => ("header", name),
+        };
+        let dot = if path.is_empty() { "" } else { "." };
+        write!(f, "{part}{dot}{path}")
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,57 +140,183 @@ pub enum FieldPlace {
 pub enum FieldChange {
     Drop,
     Replace(String),
-    /// The same text always becomes the same other one, so that records still belong together.
+    /// Within one copy the same text always gets the same pseudonym, so records still belong together.
     Pseudonym,
 }
 
-/// What a plan comes to before anything is written.
+/// What a plan will do, found out before anything is written.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct CopyForecast {
     pub topics: Vec<TopicForecast>,
-    /// Offsets of groups that will be committed there.
-    pub offsets: u64,
-    /// Why it cannot begin; empty if it can.
-    pub obstacles: Vec<Failure>,
+    pub groups: Vec<GroupForecast>,
+    /// The records already copied, if this resumes an unfinished copy.
+    pub resumes_after: Option<u64>,
+    /// Why the copy cannot begin, a sentence or two each.
+    pub obstacles: Vec<String>,
+}
+
+impl CopyForecast {
+    pub fn resume_sentence(&self) -> Option<String> {
+        let records = counted(self.resumes_after?, "record");
+        Some(format!(
+            "This resumes an unfinished copy, which has written at least {records}."
+        ))
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct TopicForecast {
     pub topic: CopyTopic,
+    /// The target has it already.
     pub exists: bool,
-    pub partitions: u32,
-    /// At most; compaction and transactions leave gaps.
+    pub partitions: u64,
+    pub replication_factor: i16,
+    /// What it is created with.
+    pub settings: BTreeMap<String, String>,
+    /// At most: compaction, transactions and filters leave gaps.
     pub records: u64,
-    /// `None` where the source does not say.
+    /// Estimated from the size of the logs; `None` if the source does not report it.
     pub bytes: Option<u64>,
-    /// What will differ there, a sentence each.
-    pub differs: Vec<String>,
+    /// What will differ on the target, or may be lost there.
+    pub warnings: Vec<String>,
+    /// The start of one record after the rules.
+    pub example: Option<String>,
 }
 
-/// How far a copy is.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct CopySnapshot {
-    pub id: u64,
-    pub from: String,
-    pub to: String,
-    pub plan: CopyPlan,
-    pub state: CopyState,
+impl TopicForecast {
+    /// Such as `new topic, 3 partitions, 1 replica; up to 1,000 records, ≈ 9.4 MiB`.
+    pub fn summary(&self) -> String {
+        let topic = if self.exists { "existing" } else { "new" };
+        let partitions = counted(self.partitions, "partition");
+        let replicas = counted(self.replication_factor.unsigned_abs().into(), "replica");
+        let records = match (self.records, self.bytes) {
+            (0, _) => "no records".to_owned(),
+            (most, None) => format!("up to {}", counted(most, "record")),
+            (most, Some(size)) => format!("up to {}, ≈ {}", counted(most, "record"), bytes(size)),
+        };
+        format!("{topic} topic, {partitions}, {replicas}; {records}")
+    }
+
+    /// The settings on one line, if there are any.
+    pub fn settings_line(&self) -> Option<String> {
+        let settings = self.settings.iter();
+        let pairs: Vec<String> = settings
+            .map(|(name, value)| format!("{name}={value}"))
+            .collect();
+        (!pairs.is_empty()).then(|| pairs.join(", "))
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct GroupForecast {
+    pub group: String,
+    /// How many offsets will be committed on the target.
+    pub offsets: u64,
+    /// How many of them replace an offset that the target has.
+    pub replaced: u64,
+    pub warnings: Vec<String>,
+}
+
+/// How far the current stage of a copy is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct CopyProgress {
+    /// Written or checked, earlier runs included.
     pub records: u64,
-    pub bytes: u64,
-    /// Records there are to copy, at most.
+    /// Source offsets while copying, records while checking.
+    pub done: u64,
     pub of: u64,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
+impl CopyProgress {
+    /// From 0 to 1.
+    pub fn share(&self) -> f32 {
+        self.done.min(self.of) as f32 / self.of.max(1) as f32
+    }
+}
+
+impl fmt::Display for CopyProgress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let percent = (self.share() * 100.0).floor();
+        write!(f, "{percent} %, {}", counted(self.records, "record"))
+    }
+}
+
+/// Where a copy stands.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", tag = "state")]
 pub enum CopyState {
-    Looking,
-    Copying,
-    /// Reads both sides again and compares counts and digests.
-    Checking,
-    /// One sentence.
-    Complete(String),
-    /// It can go on from here.
+    /// `looked_at` counts the offsets read for the current topic's slice or rules.
+    Planning {
+        looked_at: u64,
+    },
+    /// Waits for confirmation.
+    Planned(CopyForecast),
+    Copying(CopyProgress),
+    /// Reads the records back from the target.
+    Checking(CopyProgress),
+    Complete(CopyReport),
     Cancelled,
     Failed(Failure),
+}
+
+impl CopyState {
+    pub fn has_ended(&self) -> bool {
+        matches!(
+            self,
+            CopyState::Complete(_) | CopyState::Cancelled | CopyState::Failed(_)
+        )
+    }
+}
+
+/// What a complete copy did.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct CopyReport {
+    pub partitions: Vec<PartitionReport>,
+    /// Groups' offsets committed on the target.
+    pub offsets: u64,
+    pub warnings: Vec<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct PartitionReport {
+    /// Its name on the target.
+    pub topic: String,
+    pub partition: i32,
+    pub records: u64,
+    /// A SHA-256 chain over the records that were sent, in hex.
+    pub digest: String,
+    /// False if the target compacted the records before they were read back.
+    pub verified: bool,
+}
+
+impl CopyReport {
+    pub fn records(&self) -> u64 {
+        self.partitions.iter().map(|one| one.records).sum()
+    }
+
+    /// The outcome, followed by the warnings.
+    pub fn sentence(&self) -> String {
+        let mut copied = counted(self.records(), "record");
+        if self.offsets > 0 {
+            copied += &format!(" and {}", counted(self.offsets, "group offset"));
+        }
+        let verified = self.partitions.iter().filter(|one| one.verified).count();
+        let mut sentences = vec![format!(
+            "Copied {copied}. Count and digest match in {} of {}.",
+            count(verified as u64),
+            counted(self.partitions.len() as u64, "partition")
+        )];
+        sentences.extend(self.warnings.iter().cloned());
+        sentences.join(" ")
+    }
+}
+
+/// A copy that was interrupted, as its journal describes it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UnfinishedCopy {
+    /// The names that the clusters had.
+    pub from: String,
+    pub to: String,
+    pub plan: CopyPlan,
+    pub progress: CopyProgress,
 }

@@ -4,6 +4,7 @@
 //! commands go in. It holds no behaviour, no handle to anything alive, and nothing a broker did not report;
 //! `failover` and `faults` only add up what pictures say.
 
+pub(crate) mod amounts;
 mod command;
 mod consumers;
 mod contents;

@@ -3,6 +3,8 @@
 //! The window knows only [`Source`]: it reads the latest picture once a frame, says what it looks at,
 //! and sends commands. A source never blocks its caller.
 
+#[doc(hidden)]
+pub mod copying;
 pub mod live;
 #[doc(hidden)]
 pub mod recorded;

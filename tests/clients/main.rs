@@ -24,6 +24,7 @@ mod first_record;
 mod groups;
 mod install;
 mod logins;
+mod moving;
 mod records;
 mod remote;
 mod segments;

@@ -5,6 +5,7 @@
 mod brokers;
 mod client;
 mod consumers;
+mod copying;
 mod crowds;
 mod ctl;
 mod doctor;

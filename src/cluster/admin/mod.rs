@@ -1,6 +1,6 @@
 //! Commands about topics, replicas, groups and transactions, as Kafka requests of klar's own clients.
 
-mod group_admin;
+pub mod group_admin;
 pub mod groups;
 mod placing;
 pub mod topics;

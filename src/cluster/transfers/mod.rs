@@ -7,7 +7,7 @@ mod export;
 mod import;
 mod merge;
 mod pieces;
-mod reading;
+pub mod reading;
 mod tally;
 
 use std::collections::{BTreeMap, VecDeque};

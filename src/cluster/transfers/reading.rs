@@ -12,9 +12,11 @@ use crate::cluster::browse::Filter;
 use crate::cluster::link::Progress;
 use crate::cluster::way::{Driver, Way};
 use crate::formats::FileRecord;
-use crate::ids::{Offset, PartitionIndex, Time};
+use crate::ids::{Offset, PartitionIndex, ProducerId, Time};
 use crate::inspect::{BrowseQuery, ExportEnd, ExportPlan, Failure, Isolation};
+use crate::wire::records::batches;
 
+const CLIENT_ID: &str = "klar-export";
 /// Bytes of records that are read ahead, all partitions together, as brokers store them: compressed text takes many times as
 /// much here.
 const AHEAD_BYTES: usize = 4 * 1024 * 1024;
@@ -32,6 +34,8 @@ pub struct Source {
     filter: Filter,
     topic: String,
     spans: BTreeMap<PartitionIndex, Span>,
+    producer: Option<ProducerId>,
+    producers_spans: Spans,
     merge: Merge,
     /// Offsets that were passed, of how many, and how many of them were deleted before they could be read.
     passed: u64,
@@ -57,25 +61,40 @@ impl Source {
         isolation: Isolation,
     ) -> Result<Source, Failure> {
         let mut driver = way.driver().await?.in_cluster_time();
-        let config = ConsumerConfig::new(driver.links("klar-export"));
-        let mut consumer = Consumer::new(config.clone()).with_isolation(isolation);
+        let config = ConsumerConfig::new(driver.links(CLIENT_ID));
+        let mut consumer = Consumer::new(config).with_isolation(isolation);
         let spans = find_spans(&mut driver, &mut consumer, plan).await?;
+        let filter = Filter::new(&BrowseQuery {
+            filter: plan.filter.clone(),
+            in_key: plan.in_key,
+            in_value: plan.in_value,
+            in_headers: plan.in_headers,
+            ..BrowseQuery::default()
+        });
+        let range = (plan.topic.as_str(), spans);
+        Ok(Source::over(driver, CLIENT_ID, range, filter, isolation))
+    }
+
+    /// Reads offsets that are already known.
+    pub fn over(
+        driver: Driver,
+        client_id: &str,
+        (topic, spans): (&str, Spans),
+        filter: Filter,
+        isolation: Isolation,
+    ) -> Source {
         let share = AHEAD_BYTES / spans.len().max(1);
         let share = share.clamp(PIECE_BYTES.0, PIECE_BYTES.1);
         let consumer = Consumer::new(ConsumerConfig {
             partition_max_bytes: i32::try_from(share).unwrap_or(i32::MAX),
-            ..config
+            ..ConsumerConfig::new(driver.links(client_id))
         });
         let mut source = Source {
             consumer: consumer.with_isolation(isolation),
-            filter: Filter::new(&BrowseQuery {
-                filter: plan.filter.clone(),
-                in_key: plan.in_key,
-                in_value: plan.in_value,
-                in_headers: plan.in_headers,
-                ..BrowseQuery::default()
-            }),
-            topic: plan.topic.clone(),
+            filter,
+            topic: topic.to_owned(),
+            producer: None,
+            producers_spans: Spans::new(),
             spans: BTreeMap::new(),
             merge: Merge::default(),
             passed: 0,
@@ -88,7 +107,18 @@ impl Source {
                 source.begin(partition, next, end);
             }
         }
-        Ok(source)
+        source
+    }
+
+    /// Leaves out the batches of all other producers.
+    pub fn of_producer(mut self, producer: ProducerId) -> Source {
+        self.producer = Some(producer);
+        self
+    }
+
+    /// The offsets that this producer's batches have covered so far, records removed by compaction included.
+    pub fn producers_span(&self, partition: PartitionIndex) -> Option<(Offset, Offset)> {
+        self.producers_spans.get(&partition).copied()
     }
 
     fn begin(&mut self, partition: PartitionIndex, next: Offset, end: Offset) {
@@ -108,6 +138,11 @@ impl Source {
 
     /// Waits until [`Source::next`] has a record; false when there are no more.
     pub async fn wait(&mut self) -> Result<bool, Failure> {
+        self.wait_showing(|_| {}).await
+    }
+
+    /// As [`Source::wait`]; meanwhile `show` gets the number of offsets passed.
+    pub async fn wait_showing(&mut self, show: impl Fn(u64)) -> Result<bool, Failure> {
         // Whoever takes the records may have taken a while, as `klar ctl consume | less` does.
         let mut heard = self.driver.now();
         loop {
@@ -115,6 +150,7 @@ impl Source {
                 heard = self.driver.now();
                 self.take(event)?;
             }
+            show(self.passed);
             self.steer();
             if self.merge.is_over() {
                 return Ok(false);
@@ -126,6 +162,9 @@ impl Source {
                 return Ok(true);
             }
             self.driver.next_event(&mut self.consumer).await;
+            if self.consumer.is_throttled(self.driver.now()) {
+                heard = self.driver.now();
+            }
             let silent_ms = self.driver.now().since_us(heard) / 1000;
             if silent_ms > PATIENCE_MS.unsigned_abs() {
                 return Err(self.silent());
@@ -153,7 +192,8 @@ impl Source {
 
     fn take(&mut self, event: ConsumerEvent) -> Result<(), Failure> {
         let (partition, next) = match event {
-            ConsumerEvent::Records(fetched) => {
+            ConsumerEvent::Records(mut fetched) => {
+                self.drop_other_producers(&mut fetched);
                 self.keep(&fetched)?;
                 (fetched.partition, fetched.next)
             }
@@ -178,6 +218,24 @@ impl Source {
             self.merge.finish(partition);
         }
         Ok(())
+    }
+
+    fn drop_other_producers(&mut self, fetched: &mut Fetched) {
+        let Some(producer) = self.producer else {
+            return;
+        };
+        let mut own = Vec::new();
+        // The consumer has checked that only a cut last batch can fail here.
+        for batch in batches(&fetched.batches).map_while(Result::ok) {
+            let header = batch.header();
+            let (base, end) = (header.base_offset, header.next_offset());
+            if header.producer_id == producer && end > fetched.from {
+                own.extend_from_slice(batch.bytes());
+                let span = self.producers_spans.entry(fetched.partition);
+                span.or_insert((base, end)).1 = end;
+            }
+        }
+        fetched.batches = own.into();
     }
 
     /// Keeps what is asked for of a piece.
@@ -233,10 +291,10 @@ impl Source {
     }
 }
 
-type Spans = BTreeMap<PartitionIndex, (Offset, Offset)>;
+pub type Spans = BTreeMap<PartitionIndex, (Offset, Offset)>;
 
 /// The first offset and the one after the last, of each partition.
-async fn find_spans(
+pub async fn find_spans(
     driver: &mut Driver,
     consumer: &mut Consumer,
     plan: &ExportPlan,
@@ -321,7 +379,7 @@ fn no_offset(plan: &ExportPlan, partition: PartitionIndex, error: &CallError) ->
     }
 }
 
-fn length(from: Offset, to: Offset) -> u64 {
+pub fn length(from: Offset, to: Offset) -> u64 {
     u64::try_from(to - from).unwrap_or(0)
 }
 

@@ -1,0 +1,366 @@
+//! `klar copy`: prints the plan, asks, copies, and prints the result of the check. Ctrl-C stops it resumably.
+
+use std::io::{IsTerminal as _, stderr, stdin};
+use std::num::NonZeroU32;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use clap::{ArgGroup, Args, value_parser};
+use serde::Deserialize;
+
+use super::consume::moment;
+use super::control::{CtlError, snapshot};
+use super::interrupt;
+use super::options::Options;
+use super::print::{print_json, print_line};
+use crate::access::Access;
+use crate::cluster::copying::{CopyEnd, CopyOrder, Copying};
+use crate::inspect::amounts::counted;
+use crate::inspect::{
+    CopyForecast, CopyGroups, CopyPlan, CopySlice, CopyState, CopyTopic, Failure, Field,
+    FieldChange, FieldRule, MAX_LAST_RECORDS, one_line,
+};
+
+/// Between two looks at the copy.
+const LOOKED_EVERY: Duration = Duration::from_millis(20);
+/// Between two lines of progress.
+const SHOWN_EVERY: Duration = Duration::from_millis(250);
+/// What shells report for Ctrl-C.
+const INTERRUPTED: u8 = 130;
+
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("which").args(["topics", "all_topics"]).required(true)))]
+pub struct CopyArguments {
+    /// A topic to copy; NAME=NEW renames it
+    #[arg(value_name = "TOPIC", value_parser = topic)]
+    topics: Vec<CopyTopic>,
+    /// Every topic that is not internal
+    #[arg(long)]
+    all_topics: bool,
+    /// The source [default: the klar that runs on the data directory]
+    #[arg(long, value_name = "HOST:PORT")]
+    from: Option<String>,
+    /// The source's client.properties
+    #[arg(long, value_name = "FILE")]
+    from_config: Option<PathBuf>,
+    /// The target [default: the klar that runs on the data directory]
+    #[arg(long, value_name = "HOST:PORT")]
+    to: Option<String>,
+    /// The target's client.properties
+    #[arg(long, value_name = "FILE")]
+    to_config: Option<PathBuf>,
+    /// Translate this group's committed offsets; may be repeated
+    #[arg(long = "group", value_name = "GROUP")]
+    groups: Vec<String>,
+    /// Translate the offsets of every group that reads these topics
+    #[arg(long, conflicts_with = "groups")]
+    all_groups: bool,
+    /// Begin with the first record of this time or later, such as "2026-01-31 12:00"
+    #[arg(long, value_name = "TIME", value_parser = moment)]
+    from_time: Option<i64>,
+    /// End before the first record of this time or later
+    #[arg(long, value_name = "TIME", value_parser = moment)]
+    until_time: Option<i64>,
+    /// Only records with this text, in upper or lower case
+    #[arg(long, value_name = "TEXT")]
+    find: Option<String>,
+    /// Only the newest N records of each topic; 0 copies the topics without records
+    #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(..=MAX_LAST_RECORDS))]
+    last: Option<u64>,
+    /// Remove a field: key, value, header.NAME, or a JSON path such as value.customer.email; may be repeated
+    #[arg(long, value_name = "FIELD")]
+    drop: Vec<Field>,
+    /// Put this text in a field; may be repeated
+    #[arg(long, value_name = "FIELD=TEXT", value_parser = replacement)]
+    replace: Vec<FieldRule>,
+    /// Replace a field so that equal values stay equal; may be repeated
+    #[arg(long, value_name = "FIELD")]
+    pseudonym: Vec<Field>,
+    /// Leave out records whose fields cannot be read, instead of stopping
+    #[arg(long)]
+    skip_unreadable: bool,
+    /// Append to topics that already have records on the target
+    #[arg(long)]
+    append: bool,
+    /// A setting for the created topics, such as retention.ms=-1; may be repeated
+    #[arg(long, value_name = "NAME=VALUE", value_parser = pair)]
+    topic_config: Vec<(String, String)>,
+    /// Replicas of the created topics [default: as on the source, at least the target's default]
+    #[arg(long, value_name = "N", value_parser = value_parser!(i16).range(1..))]
+    replication_factor: Option<i16>,
+    /// Write at most N records a second
+    #[arg(long, value_name = "N")]
+    rate: Option<NonZeroU32>,
+    /// Plan afresh instead of resuming an unfinished copy
+    #[arg(long)]
+    start_over: bool,
+    /// Print the plan and write nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Copy without asking
+    #[arg(long)]
+    yes: bool,
+    /// Print the plan, the progress and the result as JSON lines
+    #[arg(long)]
+    json: bool,
+}
+
+pub fn run(options: &Options, arguments: &CopyArguments) -> ExitCode {
+    copy(options, arguments).unwrap_or_else(|error| {
+        eprintln!("klar: {}", one_line(&error.to_string()));
+        if arguments.json {
+            let failure = match error {
+                CtlError::Failed(failure) => failure,
+                other => Failure {
+                    name: "CANNOT_COPY".into(),
+                    what: other.to_string(),
+                    what_to_do: String::new(),
+                },
+            };
+            // The reason is on stderr already.
+            let _ = print_state(&CopyState::Failed(failure));
+        }
+        ExitCode::FAILURE
+    })
+}
+
+fn copy(options: &Options, arguments: &CopyArguments) -> Result<ExitCode, CtlError> {
+    let order = arguments.order(options.directory().map_err(CtlError::Usage)?)?;
+    let copying = Copying::plan(order.clone(), || {});
+    // Until something is written, Ctrl-C may simply end the program.
+    let is_planned = |state: &CopyState| !matches!(state, CopyState::Planning { .. });
+    let planned = follow(
+        &copying,
+        arguments.json,
+        &AtomicBool::new(false),
+        is_planned,
+    )?;
+    if let CopyState::Planned(forecast) = &*planned {
+        if !arguments.json {
+            for line in plan_lines(&order, forecast) {
+                print_line(&one_line(&line))?;
+            }
+        }
+        if !forecast.obstacles.is_empty() {
+            return Err(CtlError::Usage(forecast.obstacles.join(" ")));
+        }
+    }
+    if arguments.dry_run {
+        return Ok(ExitCode::SUCCESS);
+    }
+    if !arguments.yes {
+        ask(&order.to.name)?;
+    }
+    let interrupted = interrupt::listen();
+    let interrupted = interrupted.map_err(|error| CtlError::Usage(format!("Ctrl-C: {error}")))?;
+    copying.confirm();
+    let ended = follow(&copying, arguments.json, &interrupted, CopyState::has_ended)?;
+    let CopyState::Complete(report) = &*ended else {
+        eprintln!("klar: the copy is stopped. The same command resumes it.");
+        return Ok(ExitCode::from(INTERRUPTED));
+    };
+    if !arguments.json {
+        print_line(&one_line(&report.sentence()))?;
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Shows progress until the copy reaches an awaited state.
+fn follow(
+    copying: &Copying,
+    json: bool,
+    interrupted: &AtomicBool,
+    is_awaited: impl Fn(&CopyState) -> bool,
+) -> Result<Arc<CopyState>, CtlError> {
+    let overwrite = |line: &str| {
+        if !json && stderr().is_terminal() {
+            eprint!("\r{line}\u{1b}[K");
+        }
+    };
+    let (mut state, mut shown) = (copying.state(), Instant::now());
+    while !is_awaited(&state) {
+        if interrupted.load(Ordering::Relaxed) {
+            copying.cancel();
+        }
+        if let Some(line) = progress_line(&state).filter(|_| shown.elapsed() >= SHOWN_EVERY) {
+            shown = Instant::now();
+            overwrite(&line);
+            if json {
+                print_state(&state)?;
+            }
+        }
+        std::thread::sleep(LOOKED_EVERY);
+        state = copying.state();
+    }
+    overwrite("");
+    match &*state {
+        CopyState::Failed(failure) => return Err(CtlError::Failed(failure.clone())),
+        state if json => print_state(state)?,
+        _ => {}
+    }
+    Ok(state)
+}
+
+fn print_state(state: &CopyState) -> Result<(), CtlError> {
+    print_json(&serde_json::to_string(state).expect("a state is plain data"))
+}
+
+fn progress_line(state: &CopyState) -> Option<String> {
+    Some(match state {
+        CopyState::Planning { looked_at: 0 } => "Planning".to_owned(),
+        CopyState::Planning { looked_at } => {
+            format!("Planning: {} read", counted(*looked_at, "record"))
+        }
+        CopyState::Copying(progress) => format!("Copying: {progress}"),
+        CopyState::Checking(progress) => format!("Checking: {progress}"),
+        _ => return None,
+    })
+}
+
+fn plan_lines(order: &CopyOrder, forecast: &CopyForecast) -> Vec<String> {
+    let mut lines = vec![format!("From {} to {}:", order.from.name, order.to.name)];
+    let warning = |warning: &String| format!("    warning: {warning}");
+    for topic in &forecast.topics {
+        lines.push(format!("  {}: {}", topic.topic, topic.summary()));
+        lines.extend(
+            topic
+                .settings_line()
+                .map(|line| format!("    settings: {line}")),
+        );
+        lines.extend(
+            topic
+                .example
+                .iter()
+                .map(|line| format!("    example: {line}")),
+        );
+        lines.extend(topic.warnings.iter().map(warning));
+    }
+    for group in &forecast.groups {
+        lines.push(format!(
+            "  group {}: {}",
+            group.group,
+            counted(group.offsets, "offset")
+        ));
+        lines.extend(group.warnings.iter().map(warning));
+    }
+    lines.extend(forecast.resume_sentence());
+    lines
+}
+
+fn ask(target: &str) -> Result<(), CtlError> {
+    if !stdin().is_terminal() {
+        return Err(CtlError::Usage(
+            "nothing was copied; confirm this plan with --yes".into(),
+        ));
+    }
+    eprint!("Write this to {}? [y/N] ", one_line(target));
+    let answer = stdin().lines().next().and_then(Result::ok);
+    match answer.unwrap_or_default().trim().to_lowercase().as_str() {
+        "y" | "yes" => Ok(()),
+        _ => Err(CtlError::Usage("nothing was copied".into())),
+    }
+}
+
+impl CopyArguments {
+    fn order(&self, data_dir: PathBuf) -> Result<CopyOrder, CtlError> {
+        if self
+            .from_time
+            .zip(self.until_time)
+            .is_some_and(|(from, until)| from >= until)
+        {
+            return Err(CtlError::Usage(
+                "--until-time must come after --from-time".into(),
+            ));
+        }
+        Ok(CopyOrder {
+            from: end(self.from.as_deref(), self.from_config.as_deref(), &data_dir)?,
+            to: end(self.to.as_deref(), self.to_config.as_deref(), &data_dir)?,
+            plan: self.plan(),
+            data_dir,
+            start_over: self.start_over,
+            max_records_per_s: self.rate,
+        })
+    }
+
+    fn plan(&self) -> CopyPlan {
+        let mut rules = self.replace.clone();
+        for (fields, change) in [
+            (&self.pseudonym, FieldChange::Pseudonym),
+            (&self.drop, FieldChange::Drop),
+        ] {
+            rules.extend(fields.iter().map(|field| FieldRule {
+                field: field.clone(),
+                change: change.clone(),
+            }));
+        }
+        CopyPlan {
+            topics: self.topics.clone(),
+            slice: CopySlice {
+                from_ms: self.from_time,
+                until_ms: self.until_time,
+                find: self.find.clone().unwrap_or_default(),
+                last: self.last,
+            },
+            rules,
+            skip_unreadable: self.skip_unreadable,
+            groups: match (self.all_groups, self.groups.is_empty()) {
+                (true, _) => CopyGroups::All,
+                (false, true) => CopyGroups::None,
+                (false, false) => CopyGroups::Named(self.groups.clone()),
+            },
+            append: self.append,
+            settings: self.topic_config.iter().cloned().collect(),
+            replication_factor: self.replication_factor,
+        }
+    }
+}
+
+/// The part of a snapshot that says where the running klar listens.
+#[derive(Deserialize)]
+struct Picture {
+    bootstrap: String,
+}
+
+fn end(connect: Option<&str>, config: Option<&Path>, dir: &Path) -> Result<CopyEnd, CtlError> {
+    if connect.is_none() && config.is_none() {
+        let picture: Picture = serde_json::from_str(&snapshot(dir)?).map_err(CtlError::Strange)?;
+        return end(Some(&picture.bootstrap), None, dir);
+    }
+    let access =
+        Access::open(connect, config).map_err(|error| CtlError::Usage(error.to_string()))?;
+    for ignored in access.ignored() {
+        eprintln!("klar: {}", one_line(ignored));
+    }
+    let first = access.servers.first();
+    let name = first.map(ToString::to_string);
+    Ok(CopyEnd {
+        name: name.unwrap_or_default(),
+        access,
+    })
+}
+
+fn topic(text: &str) -> Result<CopyTopic, String> {
+    match text.split_once('=').unwrap_or((text, text)) {
+        ("", _) | (_, "") => Err("write NAME or NAME=NEW".into()),
+        (from, to) => Ok(CopyTopic {
+            from: from.to_owned(),
+            to: to.to_owned(),
+        }),
+    }
+}
+
+fn pair(text: &str) -> Result<(String, String), String> {
+    let (name, value) = text.split_once('=').ok_or("an = is missing")?;
+    Ok((name.to_owned(), value.to_owned()))
+}
+
+fn replacement(text: &str) -> Result<FieldRule, String> {
+    let (field, text) = pair(text)?;
+    Ok(FieldRule {
+        field: field.parse()?,
+        change: FieldChange::Replace(text),
+    })
+}

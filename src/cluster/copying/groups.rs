@@ -1,0 +1,195 @@
+//! Reads groups' committed offsets on the source, and commits their translations on the target.
+//!
+//! Coordinators are found by ListGroups, because FindCoordinator would create `__consumer_offsets` on the source.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::journal::Journal;
+use super::session::{CLIENT_ID, Session, accepted, until};
+use super::{Job, at};
+use crate::client::Call;
+use crate::cluster::admin::group_admin::{Change, GroupAdmin};
+use crate::ids::{BrokerId, Offset, PartitionIndex};
+use crate::inspect::amounts::counted;
+use crate::inspect::{CommandId, CopyGroups, Failure, GroupForecast};
+use crate::wire::ApiKey;
+use crate::wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
+use crate::wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchResponse};
+
+/// The last version of OffsetFetch that asks for one group.
+const LAST_OF_ONE_GROUP: i16 = 7;
+
+type Offsets = Vec<(String, PartitionIndex, Offset)>;
+
+struct Listed {
+    coordinator: BrokerId,
+    has_members: bool,
+}
+
+async fn list(session: &mut Session) -> Result<BTreeMap<String, Listed>, Failure> {
+    let mut groups = BTreeMap::new();
+    for coordinator in session.brokers.clone() {
+        let ask = async |session: &mut Session| {
+            let call = Call::new(ApiKey::ListGroups, |w, v| {
+                ListGroupsRequest::default().encode(w, v)
+            });
+            let answer = session
+                .call(call.to(coordinator), ListGroupsResponse::decode)
+                .await?;
+            accepted(answer.error_code).map(|()| answer.groups)
+        };
+        let listed = session.insist("groups", ask).await?;
+        // Share groups commit no offsets (KIP-932).
+        for group in listed
+            .into_iter()
+            .filter(|one| one.protocol_type != "share")
+        {
+            let has_members = !["", "Empty", "Dead"].contains(&group.group_state.as_str());
+            groups.insert(
+                group.group_id,
+                Listed {
+                    coordinator,
+                    has_members,
+                },
+            );
+        }
+    }
+    Ok(groups)
+}
+
+async fn fetch(session: &mut Session, group: &str, listed: &Listed) -> Result<Offsets, Failure> {
+    let ask = async |session: &mut Session| {
+        let request = OffsetFetchRequest {
+            group_id: group.to_owned(),
+            topics: None,
+            ..OffsetFetchRequest::default()
+        };
+        let call = Call::new(ApiKey::OffsetFetch, move |w, v| request.encode(w, v));
+        let call = call.to(listed.coordinator).up_to_version(LAST_OF_ONE_GROUP);
+        let answer = session.call(call, OffsetFetchResponse::decode).await?;
+        accepted(answer.error_code)?;
+        let mut offsets = Offsets::new();
+        for topic in answer.topics {
+            for one in topic.partitions {
+                accepted(one.error_code)?;
+                let partition = PartitionIndex(one.partition_index);
+                offsets.push((topic.name.clone(), partition, Offset(one.committed_offset)));
+            }
+        }
+        offsets.retain(|(.., offset)| *offset >= Offset::ZERO);
+        Ok(offsets)
+    };
+    session.insist(&format!("group {group}"), ask).await
+}
+
+/// Puts the offsets that the plan asks for into the journal.
+pub async fn read_commits(
+    job: &mut Job<'_>,
+    journal: &mut Journal,
+    obstacles: &mut Vec<String>,
+) -> Result<(), Failure> {
+    let named = match &job.order.plan.groups {
+        CopyGroups::None => return Ok(()),
+        CopyGroups::All => None,
+        CopyGroups::Named(names) => Some(names),
+    };
+    let mut groups = list(&mut job.source).await?;
+    groups.retain(|group, _| named.is_none_or(|names| names.contains(group)));
+    for (group, listed) in groups {
+        for (name, partition, offset) in fetch(&mut job.source, &group, &listed).await? {
+            let topics = journal
+                .topics
+                .iter_mut()
+                .filter(|topic| topic.from() == name);
+            for lane in topics.filter_map(|topic| topic.lanes.get_mut(&partition)) {
+                lane.commits.entry(group.clone()).or_default().source = offset;
+            }
+        }
+    }
+    let found = translated(journal);
+    for group in named.into_iter().flatten() {
+        if !found.contains_key(group) {
+            obstacles.push(format!(
+                "Group {group} has no committed offset in these topics."
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// The target's offsets by group. A group that has read every copied record continues after the last one.
+fn translated(journal: &Journal) -> BTreeMap<String, Offsets> {
+    let mut groups: BTreeMap<String, Offsets> = BTreeMap::new();
+    for topic in &journal.topics {
+        for (partition, lane) in &topic.lanes {
+            for (group, commit) in &lane.commits {
+                let offset = commit.target.unwrap_or(lane.written.1);
+                let offsets = groups.entry(group.clone()).or_default();
+                offsets.push((topic.to().to_owned(), *partition, offset));
+            }
+        }
+    }
+    groups
+}
+
+pub async fn forecast(
+    job: &mut Job<'_>,
+    journal: &Journal,
+    obstacles: &mut Vec<String>,
+) -> Result<Vec<GroupForecast>, Failure> {
+    let (groups, mut forecasts) = (translated(journal), Vec::new());
+    if groups.is_empty() {
+        return Ok(forecasts);
+    }
+    let on_source = list(&mut job.source).await?;
+    let on_target = list(&mut job.target).await?;
+    for (group, offsets) in groups {
+        let (mut warnings, mut replaced) = (Vec::new(), 0);
+        if on_source.get(&group).is_some_and(|one| one.has_members) {
+            warnings.push("It is running on the source. Its later commits are not copied.".into());
+        }
+        if let Some(listed) = on_target.get(&group) {
+            if listed.has_members {
+                let target = &job.order.to.name;
+                obstacles.push(format!(
+                    "Group {group} has members on {target}. Stop them, or leave the group out."
+                ));
+            }
+            let places: BTreeSet<_> = offsets.iter().map(|one| (&one.0, one.1)).collect();
+            let old = fetch(&mut job.target, &group, listed).await?;
+            replaced = old
+                .iter()
+                .filter(|one| places.contains(&(&one.0, one.1)))
+                .count() as u64;
+            if replaced > 0 {
+                let old = counted(replaced, "offset");
+                warnings.push(format!(
+                    "This replaces {old} that it has committed on the target."
+                ));
+            }
+        }
+        let offsets = offsets.len() as u64;
+        forecasts.push(GroupForecast {
+            group,
+            offsets,
+            replaced,
+            warnings,
+        });
+    }
+    Ok(forecasts)
+}
+
+/// Returns how many offsets were committed.
+pub async fn commit(target: &Session, journal: &Journal) -> Result<u64, Failure> {
+    let mut driver = target.driver();
+    let mut admin = GroupAdmin::new(driver.links(CLIENT_ID));
+    let mut committed = 0;
+    for (group, offsets) in translated(journal) {
+        committed += offsets.len() as u64;
+        let place = format!("group {group} on {}", target.end.name);
+        admin.ask(driver.now(), CommandId(0), (group, Change::Commit(offsets)));
+        let (_, ended) = until(&mut driver, &mut admin, |admin| admin.take_ended().pop()).await;
+        ended.map_err(|failure| at(&place, failure))?;
+    }
+    Ok(committed)
+}

@@ -1,0 +1,172 @@
+//! Copies that are cancelled, killed or refused on the way, and then resumed.
+
+use std::num::NonZeroU32;
+use std::process::Stdio;
+
+use super::*;
+
+/// One record a second, so that a test can interrupt it.
+fn begin_slowly(order: &CopyOrder) -> Copying {
+    begin(&CopyOrder {
+        max_records_per_s: NonZeroU32::new(1),
+        ..order.clone()
+    })
+}
+
+fn cancel(copying: &Copying) {
+    copying.cancel();
+    assert_eq!(*end_of(copying), CopyState::Cancelled);
+}
+
+/// Waits until the target's leader has appended more than `before` records.
+fn await_more(pair: &Pair, before: i64) -> i64 {
+    eventually("records arrive", || {
+        let picture = pair.target.snapshot().unwrap();
+        let end = picture.partition("orders", PartitionIndex(0))?.log_end.0;
+        (end > before).then_some(end)
+    })
+}
+
+fn interrupted() -> (Pair, CopyOrder) {
+    let pair = Pair::new(1, &[]);
+    pair.write(0, numbered(0..300));
+    let order = pair.order(|_| {});
+    let copying = begin_slowly(&order);
+    await_more(&pair, 0);
+    assert_fails(&order, "COPY_RUNS");
+    cancel(&copying);
+    (pair, order)
+}
+
+#[test]
+fn a_killed_copy_resumes_among_the_records_of_other_writers() {
+    let pair = Pair::new(1, &[]);
+    pair.write(0, numbered(0..2_000));
+    commit(&pair.source, "early", 3);
+    commit(&pair.source, "late", 1_500);
+    let mut end = 0;
+    for _ in 0..2 {
+        let mut copy = command();
+        copy.args(["copy", "orders", "--all-groups", "--yes", "--rate", "20"]);
+        copy.args([
+            "--from",
+            pair.source.bootstrap(),
+            "--to",
+            pair.target.bootstrap(),
+        ]);
+        copy.arg("--data-dir").arg(pair.dir.path());
+        let mut child = copy.stdout(Stdio::null()).spawn().unwrap();
+        await_more(&pair, end);
+        child.kill().unwrap();
+        child.wait().unwrap();
+        pair.target.produce("orders", "k", "foreign").unwrap();
+        end = await_more(&pair, end);
+    }
+    let order = pair.order(|plan| plan.groups = CopyGroups::All);
+    assert_eq!(unfinished_copies(pair.dir.path())[0].plan, order.plan);
+    assert_eq!(complete(&order).records(), 2_000);
+    let mut arrived = values(&pair.target, "orders");
+    assert_eq!(arrived[committed(&pair.target, "early") as usize], "v3");
+    assert_eq!(arrived[committed(&pair.target, "late") as usize], "v1500");
+    arrived.retain(|value| value != "foreign");
+    assert_eq!(arrived, values(&pair.source, "orders"));
+}
+
+#[test]
+fn a_batch_that_is_stored_but_not_yet_readable_is_not_doubled() {
+    let pair = Pair::with_target_of(2, 1, &[]);
+    pair.write(0, numbered(0..300));
+    let order = pair.order(|plan| plan.replication_factor = Some(2));
+    let first = begin_slowly(&order);
+    await_more(&pair, 0);
+    pair.target.run(Command::FreezeReplication).unwrap();
+    eventually("a batch waits for its replica", || {
+        let picture = pair.target.snapshot().unwrap();
+        let partition = picture.partition("orders", PartitionIndex(0))?;
+        (partition.log_end > partition.high_watermark).then_some(())
+    });
+    cancel(&first);
+    let saved = || journal(&pair).metadata().unwrap().modified().unwrap();
+    let (before, second) = (saved(), begin(&order));
+    eventually("the copy resumes", || (saved() != before).then_some(()));
+    // Time to repeat the batch. A slow machine finds it replicated instead, with the same result.
+    std::thread::sleep(std::time::Duration::from_millis(300));
+    pair.target.run(Command::ThawReplication).unwrap();
+    let ended = end_of(&second);
+    assert!(matches!(*ended, CopyState::Complete(_)), "{ended:?}");
+    pair.assert_equal();
+}
+
+fn journal(pair: &Pair) -> std::path::PathBuf {
+    let any = pair.dir.path().join("copies").read_dir().unwrap().next();
+    any.unwrap().unwrap().path().with_extension("journal")
+}
+
+#[test]
+fn a_refused_record_leaves_no_hole() {
+    let pair = Pair::new(1, &[]);
+    let noise: String = (0..3_000_u64)
+        .map(|n| (n.pow(5) % 9_973).to_string())
+        .collect();
+    pair.write(
+        0,
+        numbered(0..5)
+            .chain([(5, "k".into(), noise)])
+            .chain(numbered(6..9)),
+    );
+    create(&pair.target, 1, &[("max.message.bytes", "1000")]);
+    let order = pair.order(|_| {});
+    assert_fails(
+        &order,
+        "MESSAGE_TOO_LARGE (10): writing source offset 5 to orders-0",
+    );
+    assert_eq!(values(&pair.target, "orders").len(), 5);
+    let configs = vec![("max.message.bytes".into(), None)];
+    pair.target
+        .run(Command::AlterTopic {
+            name: "orders".into(),
+            configs,
+        })
+        .unwrap();
+    complete(&order);
+    pair.assert_equal();
+}
+
+#[test]
+fn the_check_notices_lost_records_and_the_copy_can_start_over() {
+    let (pair, mut order) = interrupted();
+    pair.target
+        .run(Command::EmptyTopic {
+            name: "orders".into(),
+        })
+        .unwrap();
+    assert_fails(&order, "CHECK_FAILED: orders-0 on target has");
+    pair.target.delete_topic("orders").unwrap();
+    assert_fails(&order, "orders was deleted on target");
+    order.start_over = true;
+    complete(&order);
+    pair.assert_equal();
+}
+
+#[test]
+fn records_that_the_source_deleted_meanwhile_are_reported() {
+    let (pair, order) = interrupted();
+    pair.source
+        .run(Command::EmptyTopic {
+            name: "orders".into(),
+        })
+        .unwrap();
+    assert_says(
+        &forecast(&order).topics[0].warnings.join(" "),
+        "The source has deleted",
+    );
+    assert_says(&complete(&order).sentence(), "before they were copied");
+}
+
+#[test]
+fn a_damaged_journal_is_refused() {
+    let (pair, order) = interrupted();
+    let text = std::fs::read_to_string(journal(&pair)).unwrap();
+    std::fs::write(journal(&pair), text.replace("[0,300]", "[0,200]")).unwrap();
+    assert_fails(&order, "it is damaged");
+}

@@ -1,0 +1,382 @@
+//! Copies between two clusters: what arrives, what the plan says, and what interruptions leave.
+
+mod interrupted;
+mod slices;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use klar::access::Access;
+use klar::cluster::{Cluster, TopicRecord};
+use klar::ids::{Offset, PartitionIndex};
+use klar::inspect::{
+    Command, CopyForecast, CopyGroups, CopyPlan, CopyReport, CopyState, CopyTopic,
+};
+use klar::source::copying::{CopyEnd, CopyOrder, Copying, unfinished_copies};
+use klar::wire::ApiKey;
+use klar::wire::messages::produce::ProduceResponse;
+use klar::wire::records::{BatchBuilder, Codec};
+use tempfile::TempDir;
+
+use crate::client::{Client, produce_request};
+use crate::program::{Klar, command, eventually, fresh_dir};
+
+/// In 2023, so topics of these tests need `retention.ms=-1`.
+const OLD_MS: i64 = 1_700_000_000_000;
+
+/// A source with the topic `orders`, a target, and a directory for the journal.
+struct Pair {
+    source: Cluster,
+    target: Cluster,
+    dir: TempDir,
+}
+
+impl Pair {
+    fn new(partitions: i32, settings: &[(&str, &str)]) -> Pair {
+        Pair::with_target_of(1, partitions, settings)
+    }
+
+    fn with_target_of(brokers: u32, partitions: i32, settings: &[(&str, &str)]) -> Pair {
+        let [source, target] = [1, brokers].map(|count| Cluster::with_brokers(count).unwrap());
+        create(&source, partitions, settings);
+        Pair {
+            source,
+            target,
+            dir: fresh_dir(),
+        }
+    }
+
+    fn order(&self, change: impl FnOnce(&mut CopyPlan)) -> CopyOrder {
+        let end = |name: &str, cluster: &Cluster| {
+            let servers = cluster.bootstrap().split(',');
+            let servers = servers.map(|one| one.parse::<SocketAddr>().unwrap().into());
+            CopyEnd {
+                name: name.into(),
+                access: Access::plain(servers.collect()),
+            }
+        };
+        let mut plan = CopyPlan {
+            topics: vec![CopyTopic::named("orders")],
+            ..CopyPlan::default()
+        };
+        change(&mut plan);
+        CopyOrder {
+            from: end("source", &self.source),
+            to: end("target", &self.target),
+            plan,
+            data_dir: self.dir.path().into(),
+            start_over: false,
+            max_records_per_s: None,
+        }
+    }
+
+    /// Writes one batch of timestamps (after [`OLD_MS`]), keys and values.
+    fn write(&self, partition: i32, records: impl IntoIterator<Item = (i64, String, String)>) {
+        let mut batch = BatchBuilder::new().codec(Codec::Zstd);
+        for (ms, key, value) in records {
+            let key = Some(key.as_bytes());
+            batch.push(OLD_MS + ms, key, Some(value.as_bytes()), &[(b"user", key)]);
+        }
+        self.write_batch(partition, batch);
+    }
+
+    fn write_batch(&self, partition: i32, batch: BatchBuilder) {
+        let mut request = produce_request("orders", b"");
+        let part = &mut request.topic_data[0].partition_data[0];
+        (part.index, part.records) = (partition, Some(batch.build().unwrap().into()));
+        let mut client = Client::connect(self.source.bootstrap()).unwrap();
+        let answer = client.ask(ApiKey::Produce, 9, |w| request.encode(w, 9).unwrap());
+        let answer = ProduceResponse::decode(&mut answer.unwrap(), 9).unwrap();
+        assert_eq!(answer.responses[0].partition_responses[0].error_code, 0);
+    }
+
+    fn assert_equal(&self) {
+        assert_eq!(
+            self.target.records("orders").unwrap(),
+            self.source.records("orders").unwrap()
+        );
+    }
+}
+
+fn numbered(numbers: impl IntoIterator<Item = i64>) -> impl Iterator<Item = (i64, String, String)> {
+    numbers
+        .into_iter()
+        .map(|n| (n, format!("k{n}"), format!("v{n}")))
+}
+
+fn create(cluster: &Cluster, partitions: i32, settings: &[(&str, &str)]) {
+    let settings = settings.iter().chain(&[("retention.ms", "-1")]);
+    let create = Command::CreateTopic {
+        name: "orders".into(),
+        partitions,
+        replication_factor: 1,
+        configs: settings
+            .map(|(name, value)| (name.to_string(), value.to_string()))
+            .collect(),
+    };
+    cluster.run(create).unwrap();
+    cluster
+        .wait_until("the topic is there", |picture| {
+            picture.topic("orders").is_some()
+        })
+        .unwrap();
+    cluster.wait_until_led().unwrap();
+}
+
+fn commit(cluster: &Cluster, group: &str, offset: i64) {
+    let offsets = vec![("orders".into(), PartitionIndex(0), Offset(offset))];
+    cluster
+        .run(Command::CommitOffsets {
+            group: group.into(),
+            offsets,
+        })
+        .unwrap();
+}
+
+fn committed(cluster: &Cluster, group: &str) -> i64 {
+    eventually("the group has an offset", || {
+        let picture = cluster.snapshot().unwrap();
+        Some(
+            picture
+                .group(group)?
+                .offset("orders", PartitionIndex(0))?
+                .committed
+                .0,
+        )
+    })
+}
+
+fn values(cluster: &Cluster, topic: &str) -> Vec<String> {
+    cluster
+        .records(topic)
+        .unwrap()
+        .iter()
+        .map(TopicRecord::value_text)
+        .collect()
+}
+
+fn forecast(order: &CopyOrder) -> CopyForecast {
+    let copying = Copying::plan(order.clone(), || {});
+    eventually("the plan is made", || match &*copying.state() {
+        CopyState::Planning { .. } => None,
+        CopyState::Planned(forecast) => Some(forecast.clone()),
+        other => panic!("{other:?}"),
+    })
+}
+
+fn begin(order: &CopyOrder) -> Copying {
+    let copying = Copying::plan(order.clone(), || {});
+    copying.confirm();
+    copying
+}
+
+fn end_of(copying: &Copying) -> Arc<CopyState> {
+    eventually("the copy ends", || {
+        Some(copying.state()).filter(|state| state.has_ended())
+    })
+}
+
+#[track_caller]
+fn complete(order: &CopyOrder) -> CopyReport {
+    match &*end_of(&begin(order)) {
+        CopyState::Complete(report) => report.clone(),
+        other => panic!("{other:?}"),
+    }
+}
+
+#[track_caller]
+fn assert_fails(order: &CopyOrder, words: &str) {
+    match &*end_of(&begin(order)) {
+        CopyState::Failed(failure) => {
+            assert_says(&format!("{}: {}", failure.name, failure.sentence()), words)
+        }
+        other => panic!("{other:?}"),
+    }
+}
+
+#[track_caller]
+fn assert_says(text: &str, words: &str) {
+    assert!(text.contains(words), "{text}");
+}
+
+#[test]
+fn records_arrive_with_everything_they_have_in_batches_that_fit() {
+    let pair = Pair::new(3, &[("max.message.bytes", "2000")]);
+    pair.write(0, numbered(0..100));
+    // This one fits only when it is compressed.
+    pair.write(0, [(0, "long".into(), "x".repeat(20_000))]);
+    let mut odd = BatchBuilder::new();
+    odd.push(
+        OLD_MS,
+        None,
+        Some(b""),
+        &[(b"a", None), (b"a", Some(b"\xff"))],
+    );
+    odd.push(-1, Some(b""), None, &[]);
+    pair.write_batch(2, odd);
+    let report = complete(&pair.order(|plan| plan.topics.clear()));
+    assert_eq!(
+        report.sentence(),
+        "Copied 103 records. Count and digest match in 3 of 3 partitions."
+    );
+    pair.assert_equal();
+    let picture = pair.target.snapshot().unwrap();
+    let limit = picture.topic("orders").unwrap().config("max.message.bytes");
+    assert_eq!(limit.unwrap().value, "2000");
+    assert!(unfinished_copies(pair.dir.path()).is_empty());
+    assert_fails(&pair.order(|_| {}), "orders on target already has records");
+}
+
+#[test]
+fn a_plan_says_what_does_not_fit_and_writes_nothing_anywhere() {
+    let pair = Pair::new(2, &[("min.insync.replicas", "2")]);
+    pair.write(1, numbered(0..5));
+    let planned = forecast(&pair.order(|plan| {
+        plan.topics.push(CopyTopic::named("misspelt"));
+        plan.groups = CopyGroups::Named(vec!["nobody".into()]);
+        plan.settings.insert("retention.ms".into(), "60000".into());
+    }));
+    let obstacles = [
+        "source has no topic misspelt.",
+        "Group nobody has no committed offset in these topics.",
+    ];
+    assert_eq!(planned.obstacles, obstacles);
+    assert_says(
+        &planned.topics[0].summary(),
+        "2 partitions, 1 replica; up to 5 records, ≈",
+    );
+    let warnings = planned.topics[0].warnings.join(" ");
+    assert_says(&warnings, "min.insync.replicas is lowered to 1");
+    assert_says(&warnings, "may delete up to 5 records on arrival");
+    assert_fails(
+        &pair.order(|plan| plan.replication_factor = Some(3)),
+        "target refuses to create orders",
+    );
+    let mut circle = pair.order(|plan| plan.append = true);
+    circle.to = circle.from.clone();
+    assert_fails(&circle, "both source and target");
+    assert_eq!(pair.source.snapshot().unwrap().topics.len(), 1);
+    assert!(pair.target.snapshot().unwrap().topics.is_empty());
+    assert_eq!(pair.dir.path().read_dir().unwrap().count(), 0);
+    create(&pair.target, 1, &[]);
+    assert_fails(&pair.order(|_| {}), "has 1 of 2 partitions");
+}
+
+#[test]
+fn log_append_time_takes_effect_after_the_copy() {
+    let pair = Pair::new(1, &[]);
+    pair.write(0, numbered(0..3));
+    let (name, value) = ("message.timestamp.type", "LogAppendTime");
+    let configs = vec![(name.into(), Some(value.into()))];
+    pair.source
+        .run(Command::AlterTopic {
+            name: "orders".into(),
+            configs,
+        })
+        .unwrap();
+    complete(&pair.order(|_| {}));
+    pair.assert_equal();
+    eventually("the setting is in force", || {
+        let picture = pair.target.snapshot().unwrap();
+        (picture.topic("orders")?.config(name)?.value == value).then_some(())
+    });
+}
+
+#[test]
+fn offsets_are_translated_across_the_gaps_of_compaction() {
+    let pair = Pair::new(1, &[("cleanup.policy", "compact")]);
+    let keys = ["a", "b", "b", "b", "c", "c"];
+    pair.write(
+        0,
+        (0..)
+            .zip(keys)
+            .map(|(n, key)| (n, key.into(), format!("v{n}"))),
+    );
+    pair.source
+        .run(Command::CompactNow {
+            name: Some("orders".into()),
+        })
+        .unwrap();
+    eventually("it is compacted", || {
+        (values(&pair.source, "orders") == ["v0", "v3", "v5"]).then_some(())
+    });
+    let groups = [("first", 0, 0), ("gap", 2, 1), ("at", 5, 2), ("end", 6, 3)];
+    for (group, offset, _) in groups {
+        commit(&pair.source, group, offset);
+    }
+    assert_eq!(
+        complete(&pair.order(|plan| plan.groups = CopyGroups::All)).offsets,
+        4
+    );
+    for (group, _, expected) in groups {
+        assert_eq!(committed(&pair.target, group), expected, "{group}");
+    }
+}
+
+#[test]
+fn the_command_copies_committed_records_once_it_is_confirmed() {
+    let dir = fresh_dir();
+    let (klar, target) = (Klar::on(dir.path()), Cluster::with_brokers(1).unwrap());
+    klar.ctl_ok(&["topics", "create", "orders"]);
+    for (value, end) in [
+        ("a", "commit"),
+        ("b", "abort"),
+        ("c", "commit"),
+        ("d", "open"),
+    ] {
+        klar.ctl_ok(&[
+            "produce",
+            "orders",
+            "--value",
+            value,
+            "--transactional-id",
+            "t",
+            "--end",
+            end,
+        ]);
+    }
+    // After the aborted record, on its marker.
+    klar.ctl_ok(&[
+        "groups",
+        "reset",
+        "billing",
+        "--topic",
+        "orders",
+        "--to-offset",
+        "3",
+    ]);
+    let copy = |more: &[&str]| {
+        let line = [
+            "copy",
+            "orders",
+            "--all-groups",
+            "--to",
+            target.bootstrap(),
+            "--data-dir",
+        ];
+        let output = command()
+            .args(line)
+            .arg(dir.path())
+            .args(more)
+            .output()
+            .unwrap();
+        let printed = String::from_utf8([output.stdout, output.stderr].concat());
+        (output.status.code(), printed.unwrap())
+    };
+    for (more, code, words) in [
+        (&["--dry-run", "--yes"][..], 0, "A transaction is open"),
+        (&[], 1, "confirm this plan with --yes"),
+        (&["--drop", "email"], 2, "value.customer.email"),
+    ] {
+        let (status, printed) = copy(more);
+        assert_says(&printed, words);
+        assert_eq!(status, Some(code));
+    }
+    assert!(target.snapshot().unwrap().topics.is_empty());
+    let (status, printed) = copy(&["--yes", "--json"]);
+    assert_eq!(status, Some(0), "{printed}");
+    let last = serde_json::from_str(printed.lines().last().unwrap());
+    assert!(matches!(last, Ok(CopyState::Complete(report)) if report.records() == 2));
+    assert_eq!(values(&target, "orders"), ["a", "c"]);
+    assert_eq!(committed(&target, "billing"), 1);
+}

@@ -1,0 +1,85 @@
+//! Slices, and the rules that keep personal data on the source.
+
+use klar::inspect::{CopySlice, FieldChange, FieldRule};
+use serde_json::{Value, json};
+
+use super::*;
+
+fn rule(field: &str, change: FieldChange) -> FieldRule {
+    FieldRule {
+        field: field.parse().unwrap(),
+        change,
+    }
+}
+
+#[test]
+fn a_slice_has_the_newest_of_what_its_times_and_text_select() {
+    let pair = Pair::new(3, &[]);
+    pair.write(0, numbered(10..60));
+    pair.write(1, numbered([1, 2, 57, 70]));
+    let cases = [
+        (None, None, "", Some(5), "v57 v58 v59 v57 v70"),
+        (Some(2), Some(12), "", None, "v10 v11 v2"),
+        (None, None, "V1", Some(2), "v18 v19"),
+        (Some(40), None, "7", Some(99), "v47 v57 v57 v70"),
+        (None, None, "", Some(0), ""),
+    ];
+    for (nth, (from, until, find, last, expected)) in cases.into_iter().enumerate() {
+        let name = format!("slice-{nth}");
+        let [from_ms, until_ms] = [from, until].map(|ms: Option<i64>| Some(OLD_MS + ms?));
+        complete(&pair.order(|plan| {
+            plan.topics[0].to.clone_from(&name);
+            plan.slice = CopySlice {
+                from_ms,
+                until_ms,
+                find: find.into(),
+                last,
+            };
+        }));
+        assert_eq!(values(&pair.target, &name).join(" "), expected);
+    }
+}
+
+#[test]
+fn rules_remove_personal_data_and_pseudonyms_still_join() {
+    let pair = Pair::new(1, &[]);
+    let order = |who: &str| {
+        let value = json!({"who": who, "to": [{"street": who, "zip": who}]});
+        (0, who.to_owned(), value.to_string())
+    };
+    pair.write(0, ["alice", "bob", "alice"].map(order));
+    let misspelt = pair.order(|plan| plan.rules = vec![rule("value.woh", FieldChange::Drop)]);
+    assert_fails(&misspelt, "No record of the slice has value.woh");
+    assert_eq!(forecast(&misspelt).topics[0].example, None);
+    complete(&pair.order(|plan| {
+        plan.rules = vec![
+            rule("key", FieldChange::Pseudonym),
+            rule("value.who", FieldChange::Pseudonym),
+            rule("value.to.street", FieldChange::Drop),
+            rule("value.to.zip", FieldChange::Replace("00000".into())),
+            rule("header.user", FieldChange::Drop),
+        ];
+    }));
+    let records = pair.target.records("orders").unwrap();
+    assert!(!format!("{records:?}").contains("alice"));
+    assert!(records[0].key == records[2].key && records[0].key != records[1].key);
+    let value: Value = serde_json::from_str(&records[1].value_text()).unwrap();
+    assert_eq!(
+        value,
+        json!({"who": records[1].key_text(), "to": [{"zip": "00000"}]})
+    );
+}
+
+#[test]
+fn a_record_that_a_rule_cannot_read_never_arrives() {
+    let pair = Pair::new(1, &[]);
+    let record = |value: &str| (0, "k".to_owned(), value.to_owned());
+    // More than the plan looks at.
+    pair.write(0, vec![record(r#"{"name":"alice"}"#); 1_001]);
+    pair.write(0, [record("name=alice"), record("{}")]);
+    let mut order = pair.order(|plan| plan.rules = vec![rule("value.name", FieldChange::Drop)]);
+    assert_fails(&order, "RULE_NOT_APPLIED: orders-0, offset 1001");
+    order.plan.skip_unreadable = true;
+    assert_says(&complete(&order).sentence(), "Left out 1 record of orders");
+    assert_eq!(values(&pair.target, "orders"), ["{}"; 1_002]);
+}
