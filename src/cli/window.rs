@@ -161,6 +161,7 @@ fn show(cluster: &Cluster, options: &Options, mut window: WindowOptions) -> Resu
     // The window opens at once and shows how the start file gets on.
     let apply = options.apply_start().ok().flatten();
     window.awaited = apply.and_then(|command| cluster.link.send(command));
+    window.data_dir = Some(cluster.facts.dir.clone());
     let source = LiveSource::new(cluster.link.clone());
     app::run(Box::new(source), window).inspect_err(|_| cluster.return_when_stopped())
 }

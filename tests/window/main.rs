@@ -11,6 +11,7 @@ mod cluster;
 mod clusters;
 mod colour_blind;
 mod consumers;
+mod copying;
 mod cost;
 mod doctor;
 mod exactly_once;

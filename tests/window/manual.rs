@@ -105,6 +105,15 @@ fn the_manual_has_every_ctl_command() {
     page_has("ctl.md", "command options", &more);
 }
 
+#[test]
+fn the_manual_has_every_option_of_a_copy() {
+    let klar = klar::cli::grammar();
+    let own = options(klar.find_subcommand("copy").unwrap()).filter(|arg| !arg.is_global_set());
+    let mut lines = vec![row(&["option", "does"]), "|---|---|".into()];
+    lines.extend(own.map(|arg| row(&[&code(&usage(arg)), &does(arg)])));
+    page_has("copying.md", "options", &lines);
+}
+
 /// Commands that have none below them, with all their words.
 fn leaves<'a>(command: &'a Command, words: &str) -> Vec<(String, &'a Command)> {
     let below = command.get_subcommands().filter(|c| c.get_name() != "help");

@@ -7,6 +7,7 @@
 pub mod cluster;
 pub mod clusters;
 pub mod consumers;
+pub mod copying;
 pub mod everywhere;
 pub mod faults;
 pub mod following;
@@ -71,6 +72,7 @@ pub const TABLE: &[Section] = &[
     of_every_view(start::ACTIONS),
     of_every_view(transfers::ACTIONS),
     of_every_view(clusters::ACTIONS),
+    of_every_view(copying::ACTIONS),
     of_every_view(following::ACTIONS),
     of_every_view(producers::ACTIONS),
     of_every_view(transactions::ACTIONS),

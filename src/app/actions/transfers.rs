@@ -88,7 +88,7 @@ pub fn can_export(scene: &Scene<'_>) -> bool {
 }
 
 /// The topic that is open or selected.
-fn topic(scene: &Scene<'_>) -> Option<String> {
+pub fn topic(scene: &Scene<'_>) -> Option<String> {
     let state = &scene.state;
     let name = state.open_topic.as_deref().or(state.selection.topic())?;
     scene.topic(name).map(|topic| topic.name.clone())

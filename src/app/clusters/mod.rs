@@ -296,6 +296,7 @@ fn hand_over(from: &mut App, to: &mut App) {
     use std::mem::swap;
     swap(&mut from.settings, &mut to.settings);
     swap(&mut from.state.remembered, &mut to.state.remembered);
+    swap(&mut from.state.copies, &mut to.state.copies);
     swap(&mut from.state.presenting, &mut to.state.presenting);
     // A key that destroys needs a click in this cluster's view first.
     to.state.hands = Hands::Elsewhere;

@@ -22,6 +22,8 @@ pub const SYSTEM_PACKAGES: &str = "libx11-6 libxcursor1 libxi6 libx11-xcb1 libxk
 pub struct WindowOptions {
     /// File the window's choices are remembered in; `None` remembers nothing.
     pub settings: Option<PathBuf>,
+    /// Where copies between clusters keep their journals.
+    pub data_dir: Option<PathBuf>,
     /// A command that was sent before; the window says how it ends.
     pub awaited: Option<CommandId>,
     /// The lesson to begin with, by its place.
@@ -110,6 +112,7 @@ fn panic_message(panic: &(dyn std::any::Any + Send)) -> String {
 fn open(source: Box<dyn Source>, options: WindowOptions) -> eframe::Result {
     let saved = Saved::beside(options.settings.as_deref());
     let mut app = App::new(source, options.settings);
+    app.state_mut().copies.data_dir = options.data_dir;
     match (options.awaited, options.recording) {
         (_, Some(recording)) => app.replay(recording),
         // It puts something into the cluster.

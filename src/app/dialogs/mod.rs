@@ -1,6 +1,7 @@
 //! What is shown over the views: the palette, the shortcut sheet, the Connect card.
 
 mod connect;
+mod copying;
 mod create_topic;
 mod destroy;
 mod export_events;
@@ -48,6 +49,7 @@ pub struct Dialogs {
     moves: moves::MoveDialogs,
     import_records: import_records::ImportRecords,
     export_records: export_records::ExportRecords,
+    copying: copying::CopyDialogs,
     export: export_events::ExportEvents,
     recording: save_recording::SaveRecording,
     start_file: start_file::StartFileDialogs,
@@ -74,7 +76,7 @@ impl Dialogs {
             Dialog::Clusters => return,
             Dialog::Shortcuts | Dialog::Connect | Dialog::TopicSettings(_) => size::DIALOG_WIDE,
             Dialog::ImportRecords(..) => size::DIALOG_TABLE,
-            Dialog::Destroy(_) => size::DIALOG_WIDE,
+            Dialog::Destroy(_) | Dialog::Copy(_) => size::DIALOG_WIDE,
             Dialog::Word(_) => size::WORD,
             _ => size::DIALOG,
         };
@@ -103,6 +105,7 @@ impl Dialogs {
                 Dialog::MoveLeader(name, index) => moves::leader(ui, scene, name, *index),
                 Dialog::ImportRecords(..) => self.import_records.draw(ui, scene),
                 Dialog::ExportRecords(..) => self.export_records.draw(ui, scene),
+                Dialog::Copy(start) => self.copying.draw(ui, scene, start),
                 Dialog::ExportEvents => self.export.draw(ui, scene),
                 Dialog::SaveRecording => self.recording.draw(ui, scene),
                 Dialog::OpenStartFile => self.start_file.open(ui, scene),
@@ -172,8 +175,10 @@ impl Dialogs {
         self.moves = moves::MoveDialogs::default();
         self.create.take_keyboard();
         self.start_file.begin();
+        self.copying.end();
         match &scene.state.dialog {
             Some(Dialog::ExportEvents) => self.export.begin(scene.now),
+            Some(Dialog::Copy(start)) => self.copying.begin(scene, start),
             Some(Dialog::SaveRecording) => self.recording.begin(scene.now),
             Some(Dialog::ImportRecords(file, topic)) => {
                 let was_open = matches!(before, Some(Dialog::ImportRecords(..)));
@@ -191,7 +196,7 @@ impl Dialogs {
     /// Something was typed that closing the dialog would lose.
     fn holds_input(&self, dialog: &Dialog) -> bool {
         match dialog {
-            Dialog::Destroy(_) => true,
+            Dialog::Destroy(_) | Dialog::Copy(_) => true,
             Dialog::CreateTopic => self.create.holds_input(),
             Dialog::TopicSettings(_) => self.topic.holds_input(),
             Dialog::Reassign(..) => self.moves.holds_input(),

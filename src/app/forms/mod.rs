@@ -3,6 +3,7 @@
 //! Plain values, without egui. Every refusal names the field and what is wrong with it.
 
 pub mod consume;
+pub mod copying;
 pub mod create_topic;
 pub mod export;
 pub mod import;

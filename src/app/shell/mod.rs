@@ -1,6 +1,7 @@
 //! The frame around the views: top bar, navigation, inspector, timeline, notices.
 
 mod banner;
+mod copies;
 mod dropping;
 mod followed;
 mod nav;
@@ -80,6 +81,7 @@ pub fn draw(ui: &mut Ui, views: &mut [Box<dyn View>], scene: &mut Scene<'_>) {
         steady::height(ui, "banner", |ui| {
             banner::draw(ui, scene);
             transfers::draw(ui, scene);
+            copies::draw(ui, scene);
         });
     });
     // Last, so that the view's own rows take priority.

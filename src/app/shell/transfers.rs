@@ -2,8 +2,8 @@
 //! were.
 
 use egui::{
-    Align, Button, CornerRadius, Frame, Label, Layout, Margin, Rect, Response, RichText, Role,
-    Sense, Stroke, Ui, WidgetInfo, vec2,
+    Align, Button, Color32, CornerRadius, Frame, Label, Layout, Margin, Rect, Response, RichText,
+    Role, Sense, Stroke, Ui, WidgetInfo, vec2,
 };
 
 use crate::app::actions::transfers::{cancel, copy_path, look_at};
@@ -52,13 +52,8 @@ fn line(ui: &mut Ui, scene: &Scene<'_>, transfer: &TransferSnapshot) -> Option<A
         TransferState::Cancelled => theme.warning,
         TransferState::Failed(_) => theme.bad,
     };
-    let frame = Frame::new()
-        .fill(theme.card)
-        .stroke(Stroke::new(size::LINE, color))
-        .corner_radius(CornerRadius::same(radius::CONTROL))
-        .inner_margin(Margin::symmetric(space::M as i8, space::XS as i8));
     let is_running = transfer.state == TransferState::Running;
-    let drawn = frame.show(ui, |ui| {
+    let drawn = frame(ui, color).show(ui, |ui| {
         let room = vec2(ui.available_width(), size::CONTROL);
         let right_to_left = Layout::right_to_left(Align::Center);
         let asked = ui.allocate_ui_with_layout(room, right_to_left, |ui| {
@@ -68,7 +63,7 @@ fn line(ui: &mut Ui, scene: &Scene<'_>, transfer: &TransferSnapshot) -> Option<A
                 let heading = RichText::new(title(transfer)).font(theme::heading());
                 ui.add(Label::new(heading.color(color)));
                 if is_running {
-                    bar(ui, transfer);
+                    bar(ui, share(transfer), &transfer.topic);
                     let texts = progress(transfer, scene.now);
                     let room = ui.available_width() - space::S;
                     let said = widgets::fitting(ui, &texts, theme::body(), theme.text, room);
@@ -99,9 +94,7 @@ fn buttons(ui: &mut Ui, transfer: &TransferSnapshot, is_past: bool) -> Option<As
         };
         return named(button, &name).clicked().then_some(Asked::Cancel);
     }
-    let close = Button::new(RichText::new("×").color(Theme::of(ui).muted)).frame(false);
-    let close = ui.add(close.min_size(vec2(space::XL, size::CONTROL)));
-    let closed = named(close, &format!("Close: {}", title(transfer))).clicked();
+    let closed = close_button(ui, &title(transfer)).clicked();
     let is_complete = transfer.state == TransferState::Complete;
     let other = match transfer.way {
         _ if is_past => None,
@@ -116,21 +109,35 @@ fn buttons(ui: &mut Ui, transfer: &TransferSnapshot, is_past: bool) -> Option<As
     closed.then_some(Asked::Close).or(other)
 }
 
+pub fn frame(ui: &Ui, color: Color32) -> Frame {
+    Frame::new()
+        .fill(Theme::of(ui).card)
+        .stroke(Stroke::new(size::LINE, color))
+        .corner_radius(CornerRadius::same(radius::CONTROL))
+        .inner_margin(Margin::symmetric(space::M as i8, space::XS as i8))
+}
+
+pub fn close_button(ui: &mut Ui, title: &str) -> Response {
+    let close = Button::new(RichText::new("×").color(Theme::of(ui).muted)).frame(false);
+    let close = ui.add(close.min_size(vec2(space::XL, size::CONTROL)));
+    named(close, &format!("Close: {title}"))
+}
+
 fn named(button: Response, name: &str) -> Response {
     button.widget_info(|| WidgetInfo::labeled(Role::Button, true, name));
     button
 }
 
 /// How much of it is done.
-fn bar(ui: &mut Ui, transfer: &TransferSnapshot) {
+pub fn bar(ui: &mut Ui, share: f32, of: &str) {
     let theme = Theme::of(ui);
     let [width, height] = BAR;
     let (rect, response) = ui.allocate_exact_size(vec2(width, size::CONTROL), Sense::hover());
     let whole = Rect::from_center_size(rect.center(), vec2(width, height));
     let corner = CornerRadius::same(radius::SMALL);
-    let done = whole.with_max_x(whole.left() + width * share(transfer));
+    let done = whole.with_max_x(whole.left() + width * share);
     ui.painter().rect_filled(whole, corner, theme.line);
     ui.painter().rect_filled(done, corner, theme.accent);
-    let percent = format!("{:.0} % of {}", share(transfer) * 100.0, transfer.topic);
+    let percent = format!("{:.0} % of {of}", share * 100.0);
     response.widget_info(|| WidgetInfo::labeled(Role::ProgressIndicator, true, &percent));
 }

@@ -3,6 +3,7 @@
 //! Views change it through the scene.
 
 mod clusters;
+mod copies;
 mod fault_cards;
 pub mod lessons;
 mod looking;
@@ -16,6 +17,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 pub use self::clusters::{ClusterWish, OpenCluster};
+pub use self::copies::{Copies, CopyLine, CopyStart, MAX_COPIES};
 pub use self::fault_cards::FaultCards;
 use self::lessons::Lessons;
 pub use self::looking::{Looking, SLOWDOWNS};
@@ -73,6 +75,8 @@ pub enum Dialog {
     ImportRecords(Option<PathBuf>, Option<String>),
     /// A file for this topic's records, or for what this search finds.
     ExportRecords(String, Option<Box<BrowseQuery>>),
+    /// A copy between two clusters.
+    Copy(CopyStart),
     /// A file for the events that the timeline shows.
     ExportEvents,
     /// A file for the pictures of the last minutes.
@@ -203,6 +207,7 @@ pub struct UiState {
     pub record_keys: RecordKeys,
     /// A topic that was created here: its page opens in the first picture that has it.
     pub opening: Option<String>,
+    pub copies: Copies,
     /// Imports and exports whose lines were closed.
     pub closed_transfers: BTreeSet<u64>,
     /// The Records tab searches again, whatever it has found before.
@@ -293,6 +298,7 @@ impl UiState {
             sent.see(picture);
         }
         self.see_scene(now, picture);
+        self.copies.see(&self.clusters);
         let has_transfer = |id: &u64| picture.transfers.iter().any(|one| one.id == *id);
         self.closed_transfers.retain(has_transfer);
         if let Some(topic) = &self.opening

@@ -9,13 +9,14 @@ use super::log::LogTab;
 use super::records::RecordsTab;
 use super::segments::SegmentsTab;
 use super::{seen_by, transactions};
+use crate::app::actions::copying::{SLICE, can_copy};
 use crate::app::actions::transfers::{can_export, can_import};
 use crate::app::format;
 use crate::app::input::dropping::takes_files;
 use crate::app::query::cleaning::{dirtiest, is_compacted, is_deleting, percent};
 use crate::app::query::transactions::settled_in;
 use crate::app::scene::Scene;
-use crate::app::state::{Dialog, Selection, TopicTab};
+use crate::app::state::{CopyStart, Dialog, Selection, TopicTab};
 use crate::app::theme::{self, Theme, space};
 use crate::app::views::partitions::{self, About};
 use crate::app::widgets::{
@@ -227,6 +228,22 @@ fn changes(ui: &mut Ui, scene: &mut Scene<'_>, topic: &TopicSnapshot) -> bool {
     partitions || settings
 }
 
+/// The menu's entries that copy the topic.
+fn copies(ui: &mut Ui, scene: &mut Scene<'_>, topic: &str) {
+    for (text, start) in [
+        (
+            "Move to another cluster",
+            CopyStart::Move(Some(topic.to_owned())),
+        ),
+        (SLICE, CopyStart::Slice(topic.to_owned())),
+    ] {
+        if button(ui, text).clicked() {
+            scene.state.dialog = Some(Dialog::Copy(start));
+            ui.close();
+        }
+    }
+}
+
 /// The page's buttons, from the right. Where there is little room, some are in the menu.
 fn actions(ui: &mut Ui, scene: &mut Scene<'_>, topic: &TopicSnapshot) {
     let has_room = ui.available_width() >= theme::size::TOPIC_ACTIONS;
@@ -245,6 +262,9 @@ fn actions(ui: &mut Ui, scene: &mut Scene<'_>, topic: &TopicSnapshot) {
     ui.menu_button("More", |ui| {
         if !has_room && changes(ui, scene, topic) {
             ui.close();
+        }
+        if can_copy(scene) && !topic.internal {
+            copies(ui, scene, &topic.name);
         }
         if (can_import(scene) || scene.locked().is_some())
             && !topic.internal

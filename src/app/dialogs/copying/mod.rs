@@ -1,0 +1,207 @@
+//! The dialogs that move topics to another cluster and bring a slice here: a form, then the plan to confirm.
+//!
+//! Progress appears in a line above the view (`shell/copies`).
+
+mod choosing;
+mod plan;
+
+use std::time::Duration;
+
+use egui::{Color32, Label, RichText, Ui};
+
+use self::plan::{Asked, Planned};
+use crate::app::actions::copying::MOVE;
+use crate::app::desktop::ask::Ask;
+use crate::app::forms::copying::{MoveForm, SliceForm};
+use crate::app::scene::Scene;
+use crate::app::state::{CopyLine, CopyStart, OpenCluster};
+use crate::app::theme::{Theme, space};
+use crate::app::widgets;
+use crate::inspect::{CopyPlan, UnfinishedCopy, one_line};
+use crate::source::copying::{CopyEnd, CopyOrder, Copying, unfinished_copies};
+
+/// Progress is drawn at most this often.
+const REPAINT: Duration = Duration::from_millis(100);
+/// Unfinished copies offered below a form.
+const UNFINISHED_SHOWN: usize = 2;
+
+#[derive(Default)]
+pub struct CopyDialogs {
+    moving: MoveForm,
+    slice: SliceForm,
+    planned: Option<Planned>,
+    listing: Option<Ask<Vec<UnfinishedCopy>>>,
+    unfinished: Vec<UnfinishedCopy>,
+}
+
+impl CopyDialogs {
+    /// Cancels a plan that was not confirmed. Call when the dialog closes.
+    pub fn end(&mut self) {
+        self.planned = None;
+        self.unfinished.clear();
+    }
+
+    /// Call when the dialog opens. The slice form keeps its rules while the topic stays the same.
+    pub fn begin(&mut self, scene: &Scene<'_>, start: &CopyStart) {
+        let dir = scene.state.copies.data_dir.clone();
+        self.listing =
+            dir.and_then(|dir| Ask::begin(scene.ctx, move || unfinished_copies(&dir)).ok());
+        match start {
+            CopyStart::Move(topic) => self.moving = MoveForm::of(topic.as_deref()),
+            CopyStart::Slice(topic) if self.slice.topic.from == *topic => {}
+            CopyStart::Slice(topic) => {
+                let is_local = scene.state.clusters.iter().any(|one| one.shown && one.own);
+                self.slice = SliceForm::of(topic, is_local);
+                let browse = scene.picture.browse.as_ref();
+                if let Some(browse) = browse.filter(|browse| browse.query.topic == *topic) {
+                    self.slice.find.clone_from(&browse.query.filter);
+                }
+            }
+            CopyStart::Resume(index) => {
+                if let Some(line) = scene.state.copies.lines.get(*index) {
+                    // The clusters' settings may have been corrected since.
+                    let old = &line.order;
+                    let order = order_between(scene, [&old.from.name, &old.to.name], &old.plan);
+                    self.plan(scene, order.unwrap_or_else(|_| old.clone()), false);
+                }
+            }
+        }
+    }
+
+    pub fn draw(&mut self, ui: &mut Ui, scene: &mut Scene<'_>, start: &CopyStart) {
+        if let Some(mut planned) = self.planned.take() {
+            match planned.draw(ui, scene) {
+                None => self.planned = Some(planned),
+                Some(Asked::Back) => {}
+                Some(Asked::StartOver) => self.plan(scene, planned.line.order, true),
+                Some(Asked::Begin) => {
+                    scene.state.copies.begin(planned.line);
+                    scene.state.dialog = None;
+                }
+            }
+            return;
+        }
+        let (plan, target) = match start {
+            CopyStart::Move(_) => {
+                widgets::title(ui, MOVE);
+                choosing::moving(ui, scene, &mut self.moving);
+                (
+                    self.moving.plan(),
+                    name_of(scene, |one| one.name == self.moving.target),
+                )
+            }
+            CopyStart::Slice(topic) => {
+                widgets::title(ui, &format!("Bring a slice of {} here", one_line(topic)));
+                choosing::slice(ui, &mut self.slice);
+                (
+                    self.slice.plan(scene.now.as_ms()),
+                    name_of(scene, |one| one.own),
+                )
+            }
+            CopyStart::Resume(_) => {
+                scene.state.dialog = None;
+                return;
+            }
+        };
+        let ends = name_of(scene, |one| one.shown).zip(target);
+        let ends = ends.ok_or_else(|| "The target cluster must be open in this window.".to_owned());
+        let order = ends.and_then(|(from, to)| order_between(scene, [&from, &to], &plan?));
+        self.buttons(ui, scene, order);
+        self.offer_unfinished(ui, scene);
+    }
+
+    fn buttons(&mut self, ui: &mut Ui, scene: &mut Scene<'_>, order: Result<CopyOrder, String>) {
+        ui.add_space(space::S);
+        ui.horizontal(|ui| {
+            let clicked = widgets::primary_button_if(ui, order.is_ok(), "Show the plan").clicked();
+            if widgets::button(ui, "Cancel").clicked() {
+                scene.state.dialog = None;
+            }
+            match order {
+                Ok(order) if clicked => self.plan(scene, order, false),
+                Ok(_) => {
+                    _ = widgets::small(ui, "Nothing is written yet. The source keeps its records.")
+                }
+                Err(refusal) => say(ui, &refusal, Theme::of(ui).warning),
+            }
+        });
+    }
+
+    /// Copies from this cluster that a crash or a closed window interrupted.
+    fn offer_unfinished(&mut self, ui: &mut Ui, scene: &Scene<'_>) {
+        if let Some(listed) = self.listing.as_ref().and_then(Ask::answer) {
+            let shown = name_of(scene, |one| one.shown);
+            let lines = &scene.state.copies.lines;
+            let listed = listed.into_iter().filter(|copy| {
+                let has_line = lines.iter().any(|line| line.order.plan == copy.plan);
+                shown.as_ref() == Some(&copy.from) && !has_line
+            });
+            self.unfinished = listed.take(UNFINISHED_SHOWN).collect();
+        }
+        for copy in self.unfinished.clone() {
+            widgets::divider(ui);
+            ui.horizontal(|ui| {
+                let order = order_between(scene, [&copy.from, &copy.to], &copy.plan);
+                let why_not = order.as_ref().err().map_or("", String::as_str);
+                if widgets::button_if(ui, order.is_ok(), "Resume", why_not).clicked()
+                    && let Ok(order) = order
+                {
+                    self.plan(scene, order, false);
+                }
+                let text = format!(
+                    "Unfinished: {} to {}, {}",
+                    copy.plan.subject(),
+                    copy.to,
+                    copy.progress
+                );
+                ui.add(Label::new(one_line(&text)).truncate());
+            });
+        }
+    }
+
+    fn plan(&mut self, scene: &Scene<'_>, mut order: CopyOrder, start_over: bool) {
+        order.start_over = start_over;
+        let ctx = scene.ctx.clone();
+        let copying = Copying::plan(order.clone(), move || ctx.request_repaint_after(REPAINT));
+        self.planned = Some(Planned {
+            line: CopyLine {
+                order,
+                copying,
+                was_locked_out: false,
+            },
+            typed: String::new(),
+        });
+    }
+}
+
+fn name_of(scene: &Scene<'_>, is: impl Fn(&&OpenCluster) -> bool) -> Option<String> {
+    Some(scene.state.clusters.iter().find(is)?.name.clone())
+}
+
+fn order_between(
+    scene: &Scene<'_>,
+    names: [&str; 2],
+    plan: &CopyPlan,
+) -> Result<CopyOrder, String> {
+    let [from, to] = names.map(|name| {
+        let cluster = scene.state.clusters.iter().find(|one| one.name == name);
+        let end = cluster.map(|one| CopyEnd {
+            name: one.name.clone(),
+            access: one.access.clone(),
+        });
+        end.ok_or_else(|| format!("Open {name} first."))
+    });
+    let data_dir = scene.state.copies.data_dir.clone();
+    Ok(CopyOrder {
+        from: from?,
+        to: to?,
+        plan: plan.clone(),
+        data_dir: data_dir.ok_or("This window has no data directory.")?,
+        start_over: false,
+        max_records_per_s: None,
+    })
+}
+
+fn say(ui: &mut Ui, text: &str, color: Color32) {
+    ui.add(Label::new(RichText::new(one_line(text)).color(color)).wrap());
+}
