@@ -1,6 +1,7 @@
 //! What can be done in the Timeline view.
 
 use super::Action;
+use crate::app::query::reported;
 use crate::inspect::{EventFilter, EventGroup};
 
 /// An action that shows or hides a group.
@@ -10,7 +11,10 @@ macro_rules! group {
             name: $name,
             group: "Timeline",
             keys: None,
-            can: |scene| !scene.picture.events.is_empty(),
+            can: |scene| {
+                let picture = scene.picture;
+                !picture.events.is_empty() && reported::notices(picture, $group)
+            },
             run: |scene| scene.state.timeline.turn($group),
         }
     };

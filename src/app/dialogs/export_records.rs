@@ -5,6 +5,7 @@ use egui::{ComboBox, Label, RichText, Role, Ui, WidgetInfo};
 use super::file_field::{FileField, Purpose, named_by};
 use crate::app::desktop::ask::Ask;
 use crate::app::forms::export::{End, EndKind, ExportForm, FileKind, KINDS, most};
+use crate::app::query::reported;
 use crate::app::scene::Scene;
 use crate::app::state::Dialog;
 use crate::app::theme::{Theme, size, space};
@@ -173,7 +174,14 @@ fn says(ui: &mut Ui, scene: &Scene<'_>, plan: &Result<ExportPlan, String>) {
     };
     let topic = scene.picture.topic(&plan.topic);
     let text = match topic.and_then(|topic| most(topic, plan)) {
-        Some(records) if plan.filter.is_empty() => format::counted(records, "record"),
+        _ if topic.is_some_and(|topic| !topic.partitions.iter().all(reported::has_offsets)) => {
+            "The number of records is not known".to_owned()
+        }
+        Some(records) if plan.filter.is_empty() => format!(
+            "{}{}",
+            reported::about(scene.picture),
+            format::counted(records, "record")
+        ),
         Some(records) => format!("Looks at {}", format::counted(records, "record")),
         None => "Looks at the records of that time".to_owned(),
     };

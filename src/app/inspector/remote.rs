@@ -84,9 +84,7 @@ pub(super) fn broker(ui: &mut Ui, scene: &Scene<'_>, broker: &BrokerSnapshot) {
                 theme.warning,
             );
         }
-        if let Some(bytes) = reported::log_bytes(picture, broker) {
-            facts.mono("Log size", &format::bytes(bytes));
-        }
+
         let mut nodes = picture.quorum.iter().flat_map(|quorum| &quorum.replicas);
         if let Some(node) = nodes.find(|one| one.broker == broker.id) {
             let role = match node.voter {

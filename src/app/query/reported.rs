@@ -7,8 +7,8 @@ use super::replicas::{is_up, state_word};
 use crate::app::format;
 use crate::ids::{BrokerId, Offset};
 use crate::inspect::{
-    BrokerSnapshot, ClusterSnapshot, Fact, GroupSnapshot, PartitionSnapshot, RemoteBroker,
-    RemoteState, Reported, TopicSnapshot,
+    BrokerSnapshot, ClusterSnapshot, EventGroup, Fact, GroupSnapshot, PartitionSnapshot,
+    RemoteBroker, RemoteState, Reported, TopicSnapshot,
 };
 
 /// Stands in a table for a number that is not known.
@@ -150,7 +150,7 @@ pub fn remote_broker(picture: &ClusterSnapshot, id: BrokerId) -> Option<&RemoteB
 /// The size of all logs of a remote broker.
 pub fn log_bytes(picture: &ClusterSnapshot, broker: &BrokerSnapshot) -> Option<u64> {
     let dirs = &remote_broker(picture, broker.id)?.log_dirs;
-    (!dirs.is_empty()).then_some(broker.log_bytes)
+    (is_up(&broker.state) && !dirs.is_empty()).then_some(broker.log_bytes)
 }
 
 /// Whether the cluster lists a broker that klar cannot talk to.
@@ -249,4 +249,10 @@ pub fn none_visible(picture: &ClusterSnapshot, fact: Fact) -> String {
         )
     };
     absent(picture, fact).unwrap_or_else(none)
+}
+
+/// Whether klar can notice events of this kind. On a remote cluster it only compares metadata and group states.
+pub fn notices(picture: &ClusterSnapshot, kind: EventGroup) -> bool {
+    use EventGroup::*;
+    picture.remote.is_none() || matches!(kind, Topics | Elections | InSync | Brokers | Groups)
 }

@@ -62,10 +62,14 @@ impl LogDirs {
     pub fn draw(&mut self, ui: &mut Ui, scene: &mut Scene<'_>, filter: &str) -> bool {
         scene.sight(|sight| sight.sizes = true);
         let picture = scene.picture;
-        let (Some(remote), Some(total)) = (scene.remote(), total(picture)) else {
+        let Some(total) = total(picture) else {
             return widgets::empty(ui, &reported::missing(picture, Fact::LogSizes), None);
         };
-        let brokers = remote.brokers.iter().filter(|one| !one.log_dirs.is_empty());
+        let brokers = picture
+            .brokers
+            .iter()
+            .filter(|one| reported::log_bytes(picture, one).is_some());
+        let brokers = brokers.filter_map(|one| reported::remote_broker(picture, one.id));
         let (some, all) = (brokers.clone().count(), picture.brokers.len());
         widgets::paragraph(
             ui,

@@ -55,7 +55,9 @@ impl View for Storage {
 
     fn live(&self, scene: &Scene<'_>) -> String {
         if scene.is_remote() {
-            return log_dirs::total(scene.picture).unwrap_or_default();
+            // Sizes are read only while this view is open.
+            let total = log_dirs::total(scene.picture).filter(|_| scene.state.view == self.key());
+            return total.unwrap_or_default();
         }
         format::bytes(total(scene.picture))
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use egui::{ComboBox, Role, Ui, WidgetInfo};
 
 use super::Shown;
+use crate::app::query::reported;
 use crate::app::scene::Scene;
 use crate::app::theme::{size, space};
 use crate::app::{format, widgets};
@@ -22,6 +23,9 @@ pub fn groups(ui: &mut Ui, scene: &mut Scene<'_>, shown: &Shown) {
         for group in EventGroup::ALL {
             let chosen = filter.groups.contains(&group);
             let count = shown.count(group);
+            if count == 0 && !chosen && !reported::notices(scene.picture, group) {
+                continue;
+            }
             let chip = widgets::chip(ui, chosen, group.name(), &format::count(count));
             if chip.clicked() {
                 filter.turn(group);

@@ -68,7 +68,7 @@ fn directories(ui: &mut Ui, scene: &mut Scene<'_>, broker: &BrokerSnapshot, want
     scene.sight(|sight| sight.sizes = true);
     let all =
         reported::remote_broker(scene.picture, broker.id).map_or(&[][..], |one| &one.log_dirs);
-    if all.is_empty() {
+    if all.is_empty() || !is_up(&broker.state) {
         return missing(ui, scene, broker, Fact::LogSizes);
     }
     let shown = all
