@@ -132,13 +132,11 @@ fn go_to(scene: &mut Scene<'_>, key: ViewKey) {
 }
 
 fn topics<'a>(ui: &mut Ui, scene: &mut Scene<'a>, in_view: &mut Vec<&'a str>) {
-    let picture = scene.picture;
-    let internal = scene.state.remembered.internal_topics;
-    let shown: Vec<_> = picture
-        .topics
-        .iter()
-        .filter(|topic| internal || !topic.internal)
-        .collect();
+    let census = scene.census();
+    let shown: Vec<_> = match scene.state.remembered.internal_topics {
+        true => census.topics_with(|_| true).collect(),
+        false => census.topics_with(|tally| !tally.internal).collect(),
+    };
     if shown.is_empty() {
         ui.horizontal(|ui| {
             ui.add_space(10.0);

@@ -106,6 +106,8 @@ pub fn banners(ui: &mut Ui, scene: &mut Scene<'_>, remote: &RemoteSnapshot) {
             offline(ui, scene);
             return unreachable(ui, scene);
         }
+        // The Connection view has the whole sentence.
+        _ if scene.state.view == ViewKey::Start => return,
         RemoteState::Lost { since, why } => {
             let ago = format::ago(scene.now, *since);
             (

@@ -31,7 +31,7 @@ pub const WORDS: &[Word] = &[
     Word {
         term: "metadata quorum",
         names: &["KRaft", "quorum", "voter"],
-        labels: &["In the quorum", "Metadata"],
+        labels: &["In the quorum", "Metadata", "node"],
         says: [
             "The brokers that vote on what the cluster knows about itself: its topics, \
              partitions, leaders and settings.",

@@ -247,7 +247,13 @@ pub const WORDS: &[Word] = &[
     Word {
         term: "committed offset",
         names: &["commit", "offset commit", "enable.auto.commit"],
-        labels: &["Commits", "Commit", "committed", "group's committed offset"],
+        labels: &[
+            "Commits",
+            "Committed offsets",
+            "Commit",
+            "committed",
+            "group's committed offset",
+        ],
         says: [
             "How far a group has got in a partition: the next offset it wants to read.",
             "After a crash or a rebalance reading goes on from there, so what was read but not \

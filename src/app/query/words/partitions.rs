@@ -64,7 +64,7 @@ pub const WORDS: &[Word] = &[
     Word {
         term: "replica",
         names: &[],
-        labels: &["Replicas", "replicas", "role"],
+        labels: &["Replicas", "replicas", "role", "all replicas"],
         says: [
             "A copy of a partition, each on another broker, for when one dies.",
             "One of them leads and takes the writes; the others copy what it has.",
@@ -91,7 +91,14 @@ pub const WORDS: &[Word] = &[
     Word {
         term: "leader",
         names: &["partition leader"],
-        labels: &["Leader", "Leads", "Leads internal", "leader"],
+        labels: &[
+            "Leader",
+            "Leads",
+            "Leads internal",
+            "leader",
+            "leads",
+            "leaders only",
+        ],
         says: [
             "The replica that takes all writes to a partition.",
             "Its followers copy from it, and when its broker dies, one of them leads.",
@@ -149,7 +156,14 @@ pub const WORDS: &[Word] = &[
     Word {
         term: "ISR",
         names: &["in-sync replicas", "in-sync set"],
-        labels: &["In-sync", "in sync", "in-sync", "out of ISR"],
+        labels: &[
+            "In-sync",
+            "in sync",
+            "in-sync",
+            "out of ISR",
+            "In sync",
+            "Out of ISR",
+        ],
         says: [
             "The replicas that keep up with their leader, the leader among them.",
             "A record is committed once all of them have it, so any of them can take over without \
@@ -246,7 +260,7 @@ pub const WORDS: &[Word] = &[
     Word {
         term: "reassignment",
         names: &["partition reassignment"],
-        labels: &["Moving"],
+        labels: &["Moving", "adding", "removing"],
         says: [
             "Moving a partition's replicas to other brokers while clients go on.",
             "The new replicas copy everything first, and the old ones go once the new ones are in \

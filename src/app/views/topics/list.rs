@@ -273,8 +273,11 @@ impl TopicList {
             ui.add_space(space::S);
             let shown = self.ordered.len() as u64;
             let internal = scene.state.remembered.internal_topics;
-            let all = scene.picture.topics.iter();
-            let all = all.filter(|topic| internal || !topic.internal).count() as u64;
+            let all = if internal {
+                scene.picture.topics.len() as u64
+            } else {
+                scene.census().topics as u64
+            };
             let count = if shown == all {
                 format::counted(all, "topic")
             } else {
