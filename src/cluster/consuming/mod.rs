@@ -302,7 +302,8 @@ mod tests {
     };
 
     fn consuming() -> Consuming {
-        Consuming::new(vec!["127.0.0.1:9092".parse().unwrap()])
+        let address: std::net::SocketAddr = "127.0.0.1:9092".parse().unwrap();
+        Consuming::new(vec![address.into()])
     }
 
     fn plan(instance: Option<&str>) -> ConsumerPlan {

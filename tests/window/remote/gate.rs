@@ -85,15 +85,9 @@ fn an_unlocked_cluster_offers_nothing_that_needs_klars_own_brokers() {
 
 /// The undo chip sends any command, so it stands for every caller.
 #[test]
-fn every_destructive_command_waits_for_its_exact_name() {
+fn commands_that_destroy_records_wait_for_the_exact_name() {
     let (topic, partition, broker) = (|| "orders".to_owned(), PartitionIndex(0), BrokerId(FIRST));
-    let picture = unlocked().latest();
-    let idle = &picture
-        .groups
-        .iter()
-        .find(|one| one.members.is_empty())
-        .unwrap()
-        .group;
+
     let cases = [
         (
             "orders",
@@ -135,8 +129,25 @@ fn every_destructive_command_waits_for_its_exact_name() {
                 transactional_id: "pay-1".into(),
             },
         ),
+    ];
+    for (name, command) in cases {
+        waits_for(name, command);
+    }
+}
+
+#[test]
+fn commands_on_groups_and_unlisted_commands_wait_for_a_name() {
+    let (topic, partition) = (|| "orders".to_owned(), PartitionIndex(0));
+    let picture = unlocked().latest();
+    let idle = &picture
+        .groups
+        .iter()
+        .find(|one| one.members.is_empty())
+        .unwrap()
+        .group;
+    let cases = [
         (
-            idle,
+            idle.as_str(),
             Command::DeleteGroup {
                 group: idle.clone(),
             },
