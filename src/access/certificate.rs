@@ -9,6 +9,7 @@ use super::der::{Der, EXPLICIT, IMPLICIT, INTEGER, Malformed, OCTETS, SEQUENCE, 
 const COMMON_NAME: &[u8] = b"\x55\x04\x03";
 const ALTERNATIVE_NAMES: &[u8] = b"\x55\x1d\x11";
 const NAME_CONSTRAINTS: &[u8] = b"\x55\x1d\x1e";
+const BASIC_CONSTRAINTS: &[u8] = b"\x55\x1d\x13";
 const BOOLEAN: u8 = 0x01;
 const UTC_TIME: u8 = 0x17;
 const DNS_NAME: u8 = IMPLICIT + 2;
@@ -33,6 +34,8 @@ pub struct Certificate<'a> {
     pub dns_names: Vec<String>,
     pub addresses: Vec<IpAddr>,
     pub constrains_names: bool,
+    /// It may sign others: it says `CA:TRUE`, or is a self-issued one of version 1, which cannot say so.
+    pub is_authority: bool,
 }
 
 impl<'a> Certificate<'a> {
@@ -63,6 +66,7 @@ impl<'a> Certificate<'a> {
             key: key.bits()?,
             ..Certificate::default()
         };
+        certificate.is_authority = certificate.is_version_1 && issuer == subject;
         while !fields.is_empty() {
             let (tag, content) = fields.any()?;
             if tag == EXPLICIT + 3 {
@@ -76,8 +80,11 @@ impl<'a> Certificate<'a> {
         while !extensions.is_empty() {
             let (id, mut extension) = extensions.identified()?;
             self.constrains_names |= id == NAME_CONSTRAINTS;
-            if id == ALTERNATIVE_NAMES {
-                let _is_critical = extension.take(BOOLEAN);
+            let _is_critical = extension.take(BOOLEAN);
+            if id == BASIC_CONSTRAINTS {
+                let is_ca = extension.enter(OCTETS)?.sequence()?.take(BOOLEAN);
+                self.is_authority = matches!(is_ca, Ok([1..=255]));
+            } else if id == ALTERNATIVE_NAMES {
                 self.read_names(extension.enter(OCTETS)?.sequence()?)?;
             }
         }

@@ -52,7 +52,7 @@ pub struct Tls {
 impl Tls {
     pub fn read(settings: &Settings) -> Result<Tls, ConfigError> {
         if let Some((key, why)) = REFUSED.iter().find(|(key, _)| settings.get(key).is_some()) {
-            return Err(settings.wrong(key, format!("{why}. Remove this key to connect without")));
+            return Err(settings.wrong(key, format!("{why}. Remove this key to connect anyway")));
         }
         settings.choice("ssl.keystore.type", &["JKS", "PKCS12", "PEM"])?;
         let checks = checks(settings)?;

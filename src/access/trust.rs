@@ -74,10 +74,12 @@ impl Trust {
         checks: Checks,
         algorithms: WebPkiSupportedAlgorithms,
     ) -> Trust {
+        // A broker's own certificate in the truststore vouches for that broker alone.
+        let is_authority = |der: &&CertificateDer| parse(der).is_ok_and(|one| one.is_authority);
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(match own.is_empty() {
             true => rustls_native_certs::load_native_certs().certs,
-            false => own.clone(),
+            false => own.iter().filter(is_authority).cloned().collect(),
         });
         Trust {
             roots,
@@ -133,7 +135,12 @@ impl Trust {
         };
         let mut own = self.own.iter().filter_map(|own| parse(own).ok());
         leaf.is_version_1
-            && own.any(|ca| ca.subject == leaf.issuer && !ca.constrains_names && has_signed(&ca))
+            && own.any(|ca| {
+                ca.is_authority
+                    && ca.subject == leaf.issuer
+                    && !ca.constrains_names
+                    && has_signed(&ca)
+            })
     }
 
     fn check_host(

@@ -46,6 +46,8 @@ fn certificates_are_judged_as_kafkas_clients_judge_them() {
         ("broker-v1.pem", "localhost", OTHER_CA, UNKNOWN),
         ("broker-v1.pem", "localhost", "ssl.ca.location=KEYS/namesake-ca.pem", UNKNOWN),
         ("broker.pem", "localhost", "ssl.ca.location=KEYS/namesake-ca.pem", UNKNOWN),
+        ("broker.pem", "localhost", "ssl.ca.location=KEYS/broker.pem", "in"),
+        ("broker-by-broker.pem", "localhost", "ssl.ca.location=KEYS/broker.pem", UNKNOWN),
         ("broker-self-signed.pem", "localhost", ANY_HOST, UNKNOWN),
         ("broker-self-signed.pem", "localhost", "ssl.ca.location=KEYS/broker-self-signed.pem", "in"),
     ];
