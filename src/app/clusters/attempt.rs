@@ -21,12 +21,15 @@ pub struct Attempted {
     pub access: Result<Access, Failure>,
     /// The password that is missing or wrong.
     pub wants: Option<Password>,
+    /// The keyring did not answer, so it may still have passwords.
+    pub has_unread: bool,
 }
 
 impl Attempt {
     pub fn run(self) -> Attempted {
         let stored = self.stored.as_ref();
         let stored = stored.map(|(keyring, account)| passwords::load(*keyring, account));
+        let has_unread = matches!(stored, Some(Err(_)));
         let (mut passwords, keyring_note) = match stored.transpose() {
             Ok(found) => (found.unwrap_or_default(), String::new()),
             Err(error) => (
@@ -51,6 +54,7 @@ impl Attempt {
             passwords,
             access,
             wants,
+            has_unread,
         }
     }
 }

@@ -105,6 +105,15 @@ impl Fields {
         }
     }
 
+    /// The fields that decide who receives a password, and how it travels.
+    pub fn recipient(&self) -> Profile {
+        let mut profile = self.profile();
+        profile
+            .settings
+            .retain(|key, _| [PROTOCOL, MECHANISM, USER].contains(&key.as_str()));
+        profile
+    }
+
     /// The passwords that were typed into the fields in sight.
     pub fn typed(&self) -> Passwords {
         let mut typed = self.passwords.clone();

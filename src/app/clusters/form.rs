@@ -5,7 +5,7 @@ use egui::{Context, ScrollArea, Ui};
 use super::attempt::{Attempt, Attempted, not_opened};
 use super::fields::{Fields, Focus, is_entered};
 use super::saved::Described;
-use crate::access::{Access, Password, Passwords, addresses};
+use crate::access::{Access, Password, Passwords, Profile, addresses};
 use crate::app::desktop::ask::Ask;
 use crate::app::dialogs::show_failure;
 use crate::app::theme::space;
@@ -28,6 +28,8 @@ pub struct Form {
     pub saves: bool,
     pub remembers: bool,
     keyring: Keyring,
+    /// Whom the passwords that the dialog began with are meant for.
+    recipient: Option<Profile>,
     attempt: Option<Ask<Attempted>>,
     /// The fields stay out of sight unless the attempt fails.
     pub is_brief: bool,
@@ -60,6 +62,7 @@ impl Form {
         fields.has_unread = before.account.is_some() && standing.open_with.is_none();
         let is_new = before == Described::default();
         Form {
+            recipient: fields.has_passwords().then(|| fields.recipient()),
             fields,
             name: before.name.clone(),
             marked: before.marked,
@@ -113,12 +116,24 @@ impl Form {
         self.failure = Some(failure);
     }
 
+    /// A password that was saved for one cluster is never sent to another.
+    fn forget_foreign_passwords(&mut self) {
+        if self
+            .recipient
+            .take_if(|before| *before != self.fields.recipient())
+            .is_some()
+        {
+            self.fields.passwords.clear();
+            self.fields.has_unread = false;
+        }
+    }
+
     fn take_attempt(&mut self) -> Option<Access> {
         let attempted = self.attempt.as_ref()?.answer()?;
         self.attempt = None;
         let fields = &mut self.fields;
         fields.passwords = attempted.passwords;
-        fields.has_unread = false;
+        fields.has_unread = attempted.has_unread;
         let failure = attempted.access.as_ref().err();
         let is_denied = failure.is_some_and(|one| one.name.starts_with("SASL_AUTHENTICATION"));
         let retypes = is_denied && fields.passwords.contains_key(&Password::Sasl);
@@ -171,6 +186,7 @@ impl Form {
                 ui.disable();
             }
             widgets::facts(ui, |facts| enter = self.fields.draw(facts));
+            self.forget_foreign_passwords();
             widgets::divider(ui);
             widgets::facts(ui, |facts| enter |= self.draw_listing(facts));
         });
