@@ -15,7 +15,7 @@ pub struct Callers {
 
 struct Caller {
     reply: Reply,
-    /// The command is a step of a larger one, whose outcome is the one that pictures have.
+    /// The command is a step of a larger one, and only that one's outcome appears in pictures.
     is_step: bool,
 }
 
@@ -35,7 +35,7 @@ impl Callers {
         id
     }
 
-    /// Answers whoever waits. Returns the outcome if pictures are to have it.
+    /// Answers whoever waits. Returns the outcome if it belongs in pictures.
     pub fn conclude(&mut self, Concluded { id, result }: Concluded) -> Option<Outcome> {
         let caller = self.waiting.remove(&id);
         let is_step = caller.as_ref().is_some_and(|caller| caller.is_step);

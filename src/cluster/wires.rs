@@ -91,6 +91,11 @@ impl Wires {
         }
     }
 
+    /// Another set of connections to the same remote cluster, reporting to the same queue.
+    pub fn alike(&self) -> Wires {
+        Wires::new(self.events.clone(), self.access.clone())
+    }
+
     /// From now on the broker on this port is told here.
     pub fn know_own(&mut self, port: u16, own: mpsc::Sender<SocketAddr>) {
         self.own.insert(port, own);

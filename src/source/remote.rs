@@ -1,6 +1,6 @@
 //! Any cluster that speaks Kafka's protocol, as a source of pictures.
 //!
-//! No call blocks. Reading a picture asks for the next one, so a cluster that nobody looks at gets no requests.
+//! No call blocks. Reading a picture asks for the next one, so a locked cluster that nobody looks at gets no requests.
 
 use std::io;
 use std::sync::Arc;

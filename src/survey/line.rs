@@ -37,6 +37,8 @@ pub struct Line {
     pub has_answered: bool,
     /// Dialing again does not help.
     pub is_refused: bool,
+    /// How often in a row it was refused.
+    pub refusals: u32,
     trouble: Option<Failure>,
     failures: u32,
     versions: BTreeMap<i16, (i16, i16)>,
@@ -78,6 +80,7 @@ impl Line {
             is_refused: false,
             trouble: None,
             failures: 0,
+            refusals: 0,
             versions: BTreeMap::new(),
             correlation_id: 0,
         }
@@ -136,7 +139,7 @@ impl Line {
             return self.take_versions(reader);
         };
         (self.has_answered, self.is_refused) = (true, false);
-        (self.failures, self.trouble) = (0, None);
+        (self.failures, self.refusals, self.trouble) = (0, 0, None);
         Ok(Heard::Answer(Answer {
             slot,
             version,
@@ -181,6 +184,7 @@ impl Line {
         } else {
             self.failures.saturating_add(1)
         };
+        self.refusals += u32::from(self.is_refused);
         self.since = now.plus_ms(backoff_ms(self.failures));
         (self.link, self.trouble) = (None, trouble);
         match std::mem::replace(&mut self.phase, Phase::Closed) {

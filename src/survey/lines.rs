@@ -16,6 +16,8 @@ use crate::wire::Writer;
 
 /// How long one address is tried alone before the next bootstrap address joins it, milliseconds.
 const HEAD_START_MS: i64 = 1_000;
+/// Refused logins after which an address is given up. More of them could lock the user's account.
+const MAX_REFUSALS: u32 = 2;
 
 pub struct Lines {
     bootstrap: Vec<Address>,
@@ -78,7 +80,8 @@ impl Lines {
             .iter()
             .any(|line| line.is_usable(now) || is_fresh(line));
         for line in &mut self.lines {
-            let is_wanted = line.broker.is_some() || needs_bootstrap;
+            let is_wanted =
+                (line.broker.is_some() || needs_bootstrap) && line.refusals < MAX_REFUSALS;
             match (line.phase, line.link) {
                 (Phase::Closed, _) if is_wanted && line.since <= now && budget.allows(now) => {
                     self.last_link = self.last_link.wrapping_add(1);
@@ -185,13 +188,14 @@ impl Lines {
         worst.map(|(_, trouble)| trouble)
     }
 
-    /// Why trying is of no use: every address has failed, and one of them for good.
-    pub fn refusal(&self, now: Time) -> Option<Failure> {
+    /// Why trying is of no use: every address has failed, and one of them for good. A cluster that has worked gets a second try.
+    pub fn refusal(&self, now: Time, has_worked: bool) -> Option<Failure> {
+        let tries = if has_worked { MAX_REFUSALS } else { 1 };
         let all_failed = self.lines.iter().all(|line| line.trouble(now).is_some());
         let refused = self
             .lines
             .iter()
-            .find(|line| all_failed && line.is_refused)?;
+            .find(|line| all_failed && line.refusals >= tries)?;
         refused.trouble(now)
     }
 

@@ -240,7 +240,7 @@ impl Survey {
     fn update_state(&mut self, now: Time) {
         let trouble = self.lines.trouble(now);
         let has_names = self.findings.listed.is_some();
-        let refusal = self.lines.refusal(now).filter(|_| !has_names);
+        let refusal = self.lines.refusal(now, has_names);
         let state = match (
             self.findings.refusal.clone().or(refusal),
             &self.state,

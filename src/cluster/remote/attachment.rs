@@ -1,6 +1,6 @@
 //! The loop of one remote cluster: requests of the window, answers of the brokers, time.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -44,8 +44,8 @@ pub struct Attachment {
     chronicle: Chronicle,
     show: Show,
     lock: Lock,
-    /// Commands under way that change the cluster.
-    writing: BTreeSet<CommandId>,
+    /// Commands under way.
+    running: BTreeMap<CommandId, Effect>,
     settled: Option<Time>,
     /// When somebody last wanted a picture.
     watched: Time,
@@ -63,13 +63,13 @@ impl Attachment {
         transfers: Transfers,
     ) -> (Attachment, mpsc::Receiver<Happened>) {
         let (events, happened) = mpsc::channel(EVENTS_QUEUED);
-        let wires = || Wires::new(events.clone(), Some(remote.access.clone()));
+        let wires = Wires::new(events, Some(remote.access.clone()));
         let clock = Clock::new();
         // What was spent is shown once a second.
         show.count(true);
         let attachment = Attachment {
-            wires: wires(),
-            commands: Commands::new(remote.access.servers.clone(), wires()),
+            commands: Commands::new(remote.access.servers.clone(), wires.alike()),
+            wires,
             watched: clock.now(),
             remote,
             clock,
@@ -79,7 +79,7 @@ impl Attachment {
             chronicle: Chronicle::default(),
             show,
             lock: Lock::default(),
-            writing: BTreeSet::new(),
+            running: BTreeMap::new(),
             settled: None,
             closing: None,
         };
@@ -109,10 +109,14 @@ impl Attachment {
             self.conclude(now, concluded);
         }
         self.step_survey(now);
+        if let RemoteState::Refused(failure) = self.survey.state().clone() {
+            self.abandon_commands(now, &failure);
+        }
         if self.check_is_open().is_err() {
             self.lock.open_until = self.lock.open_until.map(|_| now);
         }
-        if self.lock.falls_shut(now) {
+        let has_shut = self.lock.falls_shut(now);
+        if has_shut {
             self.commands.stop_writers(now);
             self.transfers.cancel_imports();
             self.show.news();
@@ -120,7 +124,8 @@ impl Attachment {
         if self.commands.take_news() {
             self.show.news();
         }
-        if self.show.due().is_some_and(|due| due <= Instant::now()) {
+        // Copies read the lock of a cluster that nobody looks at from its last picture.
+        if has_shut || self.show.due().is_some_and(|due| due <= Instant::now()) {
             let picture = self.picture(now);
             self.show.publish(picture);
         }
@@ -129,6 +134,15 @@ impl Attachment {
             || self.transfers.any_run();
         self.closing
             .is_none_or(|deadline| is_busy && now < deadline)
+    }
+
+    /// Another cluster may answer at these addresses, so not even the requests under way are retried.
+    fn abandon_commands(&mut self, now: Time, failure: &Failure) {
+        self.commands = Commands::new(self.remote.access.servers.clone(), self.wires.alike());
+        self.transfers.cancel_all();
+        while let Some((id, _)) = self.running.pop_first() {
+            self.conclude(now, Concluded::failed(id, failure.clone()));
+        }
     }
 
     fn step_survey(&mut self, now: Time) {
@@ -222,9 +236,7 @@ impl Attachment {
         if let Err(failure) = self.check_is_open().and(self.lock.check(now, effect)) {
             return self.conclude(now, Concluded::failed(id, failure));
         }
-        if effect == Effect::Writes {
-            self.writing.insert(id);
-        }
+        self.running.insert(id, effect);
         if let Command::CreateTopic { name, .. } | Command::DeleteTopic { name, .. } = &command {
             self.survey.expect_change(now, name);
         }
@@ -255,7 +267,7 @@ impl Attachment {
     }
 
     fn conclude(&mut self, now: Time, concluded: Concluded) {
-        if self.writing.remove(&concluded.id) {
+        if self.running.remove(&concluded.id) == Some(Effect::Writes) {
             self.survey.refresh();
             self.settled = Some(now.plus_ms(SETTLING_MS));
         }

@@ -247,6 +247,22 @@ fn nothing_is_written_unless_it_is_unlocked_and_locking_stops_producers() {
 }
 
 #[test]
+fn the_lock_shows_as_shut_although_nobody_reads_pictures() {
+    let cluster = Cluster::with_brokers(1).unwrap();
+    let watcher = open(cluster.bootstrap());
+    let until = |unlocked| {
+        let turned = |_: &ClusterSnapshot| watcher.0.abilities().produce == unlocked;
+        cluster.wait_until("the lock has turned", turned).unwrap();
+    };
+    // The one picture that is asked for has the open lock, and stays unread.
+    watcher.0.send(Command::Unlock { minutes: 30 });
+    watcher.0.latest();
+    until(true);
+    watcher.0.send(Command::Unlock { minutes: 0 });
+    until(false);
+}
+
+#[test]
 fn a_port_with_another_protocol_is_named() {
     for (answer, expected) in [
         (&b"HTTP/1.1 400 Bad Request\r\n\r\n"[..], "it speaks HTTP"),

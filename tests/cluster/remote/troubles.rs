@@ -50,6 +50,18 @@ fn a_first_address_that_fails_is_explained_and_tried_ever_less_often() {
 }
 
 #[test]
+fn a_password_that_stops_working_is_not_tried_for_ever() {
+    let mut stage = Stage::new(1);
+    stage.run(2_000);
+    stage.dials = 0;
+    stage
+        .faults
+        .extend([1, 2, 3, BOOTSTRAP].map(|port| (port, Fault::WrongPassword)));
+    assert!(said(&stage.run(600_000).1).starts_with("refused WRONG_PASSWORD"));
+    assert!(stage.dials <= 8, "{}", stage.dials);
+}
+
+#[test]
 fn a_controllers_port_is_refused() {
     let mut stage = Stage::new(1);
     stage.mock.versions.remove(&ApiKey::Metadata);
