@@ -45,7 +45,7 @@ use self::state::notices::Notices;
 use self::state::{Dialog, Looking, ThemeChoice, UiState, ViewKey};
 use self::views::View;
 use crate::ids::Time;
-use crate::inspect::{ClusterSnapshot, Failure, Focus};
+use crate::inspect::{ClusterSnapshot, Failure, Focus, Sight};
 use crate::source::Source;
 use crate::source::recording::{Recorder, Recording};
 
@@ -78,6 +78,7 @@ pub struct App {
     settings: SettingsFile,
     others: OtherKlars,
     sent_focus: Focus,
+    sent_sight: Sight,
     clock: Clock,
     /// The view the window opened with, until a picture says whether the cluster is empty.
     opened_with: Option<ViewKey>,
@@ -115,6 +116,7 @@ impl App {
             settings,
             others: OtherKlars::default(),
             sent_focus: Focus::default(),
+            sent_sight: Sight::default(),
             clock: Clock::Running {
                 picture: Time(i64::MIN),
                 seen: Instant::now(),
@@ -214,7 +216,7 @@ impl App {
             now,
             runs: self.runs,
         });
-        let mut focus = Focus::default();
+        let (mut focus, mut sight) = (Focus::default(), Sight::default());
         let ctx = ui.ctx().clone();
         let mut scene = Scene {
             picture: shown,
@@ -225,6 +227,7 @@ impl App {
             present,
             notices: &mut self.notices,
             focus: &mut focus,
+            sight: &mut sight,
             now: past.map_or(now, |past| past.now),
             wall,
             measured: past.map_or(wall, |past| past.seen),
@@ -244,8 +247,12 @@ impl App {
         // The past has what was asked for then, and what is recorded meanwhile stays as it is.
         if past.is_none() && focus != self.sent_focus {
             self.source.set_focus(focus.clone());
-            self.history.follow(&focus.sight);
             self.sent_focus = focus;
+        }
+        if past.is_none() && sight != self.sent_sight {
+            self.source.set_sight(sight.clone());
+            self.history.follow(&sight);
+            self.sent_sight = sight;
         }
         self.settings.keep(&self.state.remembered);
         self.look_again(&ctx, wall);

@@ -14,7 +14,7 @@ use super::state::notices::{Notices, Say};
 use crate::ids::Time;
 use crate::inspect::{
     ClusterSnapshot, Command, CommandId, ConnectionSnapshot, ConsumerSnapshot, Focus,
-    ProducerSnapshot, TopicSnapshot,
+    ProducerSnapshot, Sight, TopicSnapshot,
 };
 use crate::source::Abilities;
 use crate::source::recording::Recording;
@@ -32,6 +32,8 @@ pub struct Scene<'a> {
     pub notices: &'a mut Notices,
     /// What the next pictures must contain: filled anew each frame by what is visible.
     pub focus: &'a mut Focus,
+    /// The rows that this frame draws.
+    pub sight: &'a mut Sight,
     /// The moment of this frame in the cluster's time.
     pub now: Time,
     /// The same for what the window itself shows for a while: slow motion does not stretch it.

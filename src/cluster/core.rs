@@ -253,6 +253,8 @@ impl Core {
                 // What dead brokers left is shown by none that lives.
                 self.show.news();
             }
+            // klar's own brokers report everything.
+            Request::Sight(_) => {}
             Request::Look => {
                 self.show.look(self.brokers.running());
                 self.brokers.look(None, None);

@@ -14,7 +14,7 @@ use crate::client::Address;
 use crate::ids::BrokerId;
 use crate::inspect::{
     BrokerFiles, ClusterSnapshot, Command, CommandId, Done, ExportPlan, Failure, Focus, Isolation,
-    Made, StartFrom,
+    Made, Sight, StartFrom,
 };
 use crate::runtime::{Clock, Course};
 
@@ -104,6 +104,7 @@ pub enum Request {
     /// The same for a step of a larger command. Pictures have the outcome of that one alone.
     Step(Command, Reply),
     Focus(Focus),
+    Sight(Sight),
     /// The newest picture was read: another is wanted when there is news.
     Look,
     /// Call this after each new picture.
@@ -170,6 +171,10 @@ impl ClusterLink {
     /// What pictures contain from now on.
     pub fn set_focus(&self, focus: Focus) {
         self.try_send(Request::Focus(focus));
+    }
+
+    pub(crate) fn set_sight(&self, sight: Sight) {
+        self.try_send(Request::Sight(sight));
     }
 
     /// Queues a command; `None` when the queue is full or the cluster is gone.

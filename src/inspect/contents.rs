@@ -20,8 +20,6 @@ pub struct Focus {
     pub counters: bool,
     /// The broker whose files are listed, once it does not run.
     pub files: Option<BrokerId>,
-    /// What a remote cluster is asked for in detail.
-    pub sight: super::Sight,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -20,7 +20,7 @@ use rand::rngs::SmallRng;
 
 use crate::client::Template;
 use crate::ids::Time;
-use crate::inspect::{ClusterSnapshot, Command, CommandId, Focus};
+use crate::inspect::{ClusterSnapshot, Command, CommandId, Focus, Sight};
 
 /// Something that can be watched and asked.
 pub trait Source {
@@ -29,6 +29,9 @@ pub trait Source {
 
     /// Says what pictures must contain from now on.
     fn set_focus(&self, focus: Focus);
+
+    /// Says which rows are in view. Only a source that cannot afford to report everything needs to know.
+    fn set_sight(&self, _sight: Sight) {}
 
     /// Queues a command; its outcome appears in a later picture. `None` when the queue is full.
     fn send(&self, command: Command) -> Option<CommandId>;

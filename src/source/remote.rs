@@ -8,7 +8,7 @@ use std::sync::Arc;
 use super::{Abilities, Source};
 pub use crate::cluster::remote::Remote;
 use crate::cluster::remote::RemoteCluster;
-use crate::inspect::{ClusterSnapshot, Command, CommandId, Focus};
+use crate::inspect::{ClusterSnapshot, Command, CommandId, Focus, Sight};
 
 /// A window's view of a cluster that klar does not run. Dropping it closes the connections.
 #[derive(Debug)]
@@ -33,6 +33,10 @@ impl Source for RemoteSource {
 
     fn set_focus(&self, focus: Focus) {
         self.cluster.link.set_focus(focus);
+    }
+
+    fn set_sight(&self, sight: Sight) {
+        self.cluster.link.set_sight(sight);
     }
 
     fn send(&self, command: Command) -> Option<CommandId> {

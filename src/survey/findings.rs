@@ -14,7 +14,7 @@ use crate::client::Address;
 use crate::ids::{BrokerId, PartitionIndex, Time};
 use crate::inspect::{
     BrokerSnapshot, ClusterSnapshot, EventKind, Failure, Focus, LogDir, PartitionSnapshot,
-    QuorumSnapshot, RemoteBroker, SIGHT_ROWS, TopicSnapshot, TransactionSnapshot,
+    QuorumSnapshot, RemoteBroker, SIGHT_ROWS, Sight, TopicSnapshot, TransactionSnapshot,
 };
 
 /// Partitions whose offsets are kept fresh. The first topic in view is followed whatever its size.
@@ -32,6 +32,7 @@ pub type Place = (String, PartitionIndex);
 #[derive(Default)]
 pub struct Findings {
     pub focus: Focus,
+    pub sight: Sight,
     pub cluster_id: String,
     /// As Metadata names it. With KRaft that is any broker, which forwards requests.
     pub controller: Option<BrokerId>,
@@ -80,11 +81,17 @@ pub struct Details {
 }
 
 impl Findings {
-    pub fn look_at(&mut self, now: Time, mut focus: Focus) {
-        focus.sight.topics.truncate(SIGHT_ROWS);
-        focus.sight.groups.truncate(SIGHT_ROWS);
-        let before = std::mem::replace(&mut self.focus, focus).sight;
-        let sight = &self.focus.sight;
+    pub fn set_focus(&mut self, now: Time, focus: Focus) {
+        self.focus = focus;
+        self.follow(now);
+        self.move_lanes();
+    }
+
+    pub fn set_sight(&mut self, now: Time, mut sight: Sight) {
+        sight.topics.truncate(SIGHT_ROWS);
+        sight.groups.truncate(SIGHT_ROWS);
+        let before = std::mem::replace(&mut self.sight, sight);
+        let sight = &self.sight;
         let has_more_groups = sight
             .groups
             .iter()
@@ -106,7 +113,6 @@ impl Findings {
                 .filter_map(|(is, subject)| is.then_some(subject)),
         );
         self.follow(now);
-        self.move_lanes();
     }
 
     pub fn expect_change(&mut self, now: Time, topic: &str) {
@@ -124,7 +130,7 @@ impl Findings {
             .iter()
             .map(|record| &record.topic)
             .chain(focus.lanes.iter().map(|lanes| &lanes.topic))
-            .chain(&focus.sight.topics)
+            .chain(&self.sight.topics)
             .chain(of_groups);
         let mut followed = BTreeSet::new();
         let mut partitions = 0;
@@ -168,7 +174,7 @@ impl Findings {
                 self.changes += 1;
             }
         }
-        let in_view = &self.focus.sight.groups;
+        let in_view = &self.sight.groups;
         for (name, group) in &mut self.groups {
             if group.asked.is_some_and(|at| at.plus_ms(KEPT_MS) <= now) && !in_view.contains(name) {
                 group.forget_details();
@@ -178,8 +184,7 @@ impl Findings {
     }
 
     pub fn groups_in_view(&self) -> impl Iterator<Item = &Group> {
-        self.focus
-            .sight
+        self.sight
             .groups
             .iter()
             .filter_map(|name| self.groups.get(name))

@@ -26,7 +26,7 @@ use self::schedule::{Schedule, Slot};
 use crate::client::{Action, Address, CallError, LinkId, Machine};
 use crate::ids::{BrokerId, Time};
 use crate::inspect::{
-    Absent, ClusterSnapshot, EventKind, Fact, Failure, Focus, RemoteSnapshot, RemoteState,
+    Absent, ClusterSnapshot, EventKind, Fact, Failure, Focus, RemoteSnapshot, RemoteState, Sight,
 };
 
 /// Between two looks at the schedule while no answer arrives, milliseconds.
@@ -63,9 +63,14 @@ impl Survey {
         }
     }
 
-    /// Call when the window shows something else.
-    pub fn look_at(&mut self, now: Time, focus: Focus) {
-        self.findings.look_at(now, focus);
+    /// Call when the window shows other lanes or another record.
+    pub fn set_focus(&mut self, now: Time, focus: Focus) {
+        self.findings.set_focus(now, focus);
+    }
+
+    /// Call when the window shows other rows.
+    pub fn set_sight(&mut self, now: Time, sight: Sight) {
+        self.findings.set_sight(now, sight);
     }
 
     /// Call when nobody reads pictures, and again when somebody does.
@@ -225,7 +230,7 @@ impl Survey {
             Some(error) => self.schedule.on_refused(now, slot, bytes, &error),
             None => {
                 let has_news = self.findings.changes != before;
-                let every_ms = (slot.question().every_ms)(&self.findings.focus.sight);
+                let every_ms = (slot.question().every_ms)(&self.findings.sight);
                 self.schedule
                     .on_answered(now, slot, bytes, every_ms, has_news);
             }

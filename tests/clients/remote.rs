@@ -31,15 +31,19 @@ fn every_number_equals_that_of_kafkas_tools() {
     let ranges = (0..3)
         .map(|index| (PartitionIndex(index), Offset(0), 1_000))
         .collect();
-    let mut focus = Focus {
+    let focus = Focus {
         lanes: vec![LaneFocus {
             topic: TOPIC.into(),
             ranges,
         }],
         ..Focus::default()
     };
-    focus.sight.groups = ["classic", "modern", "behind"].map(String::from).into();
-    focus.sight.moves = true;
+    let groups = ["classic", "modern", "behind"].map(String::from).into();
+    watcher.0.set_sight(Sight {
+        groups,
+        moves: true,
+        ..Sight::default()
+    });
     watcher.0.set_focus(focus);
     write(&watcher);
     read(&watcher);

@@ -39,6 +39,7 @@ struct Inner {
     /// The moment the next picture shows, milliseconds since the Unix epoch.
     now_ms: std::cell::Cell<i64>,
     focus: RefCell<Focus>,
+    sight: RefCell<Sight>,
     commands: RefCell<Vec<Command>>,
     frozen: std::cell::Cell<bool>,
     /// Makes the groups of a picture, and what happened to them.
@@ -57,6 +58,7 @@ impl Fixture {
                 topics: RefCell::new(topics),
                 now_ms: std::cell::Cell::new(NOW_MS),
                 focus: RefCell::default(),
+                sight: RefCell::default(),
                 commands: RefCell::default(),
                 frozen: std::cell::Cell::default(),
                 groups: RefCell::default(),
@@ -123,6 +125,10 @@ impl Fixture {
     /// What the window said it looks at.
     pub fn focus(&self) -> Focus {
         self.inner.focus.borrow().clone()
+    }
+
+    pub fn sight(&self) -> Sight {
+        self.inner.sight.borrow().clone()
     }
 
     /// The picture at a moment, without what the focus asks for.
@@ -233,6 +239,10 @@ impl Source for Fixture {
     fn latest(&self) -> Arc<ClusterSnapshot> {
         let mut kept = self.inner.kept.borrow_mut();
         kept.get_or_insert_with(|| Arc::new(self.picture())).clone()
+    }
+
+    fn set_sight(&self, sight: Sight) {
+        *self.inner.sight.borrow_mut() = sight;
     }
 
     fn set_focus(&self, focus: Focus) {

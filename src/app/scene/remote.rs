@@ -70,7 +70,7 @@ impl<'a> Scene<'a> {
     /// Asks a remote cluster for facts while this frame shows them.
     pub fn sight(&mut self, ask: impl FnOnce(&mut Sight)) {
         if self.is_remote() {
-            ask(&mut self.focus.sight);
+            ask(self.sight);
         }
     }
 

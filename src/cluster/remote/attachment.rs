@@ -210,9 +210,10 @@ impl Attachment {
                 self.run_command(now, id, command);
             }
             Request::Focus(focus) => {
-                self.survey.look_at(now, focus);
+                self.survey.set_focus(now, focus);
                 self.show.news();
             }
+            Request::Sight(sight) => self.survey.set_sight(now, sight),
             Request::Look => self.show.look(std::iter::empty()),
             Request::OnNews(wake) => self.show.on_news(wake),
             Request::Reach(reply) => drop(reply.send(Reach::of(self.remote.access.clone()))),

@@ -152,7 +152,7 @@ fn take_listed(found: &mut Findings, reading: &Reading, listed: &ListedGroup) {
     };
     group.protocol = protocol;
     // The state of a group in view changes together with its members.
-    let is_watched = group.has_members && found.focus.sight.groups.contains(&listed.group_id);
+    let is_watched = group.has_members && found.sight.groups.contains(&listed.group_id);
     group.edit(reading.now, &mut found.changes, |shown| {
         shown.kind = protocol.unwrap_or(GroupType::Consumer);
         (shown.coordinator, shown.orphaned) = (reading.broker, false);

@@ -28,7 +28,6 @@ pub fn ask_followed(found: &mut Findings, asking: Asking<'_>) -> Written {
 pub fn ask_all(found: &mut Findings, asking: Asking<'_>) -> Written {
     let request = DescribeLogDirsRequest { topics: None };
     found
-        .focus
         .sight
         .sizes
         .then(|| request.encode(asking.writer, asking.version))

@@ -22,7 +22,6 @@ const DEFAULT: i8 = 5;
 
 pub fn ask_topics(found: &mut Findings, asking: Asking<'_>) -> Written {
     let in_view = found
-        .focus
         .sight
         .topics
         .iter()
@@ -34,11 +33,7 @@ pub fn ask_topics(found: &mut Findings, asking: Asking<'_>) -> Written {
 }
 
 pub fn ask_broker(found: &mut Findings, asking: Asking<'_>) -> Written {
-    let name = found
-        .focus
-        .sight
-        .settings
-        .then(|| asking.broker.to_string())?;
+    let name = found.sight.settings.then(|| asking.broker.to_string())?;
     ask(BROKER, vec![name], asking)
 }
 

@@ -25,7 +25,7 @@ fn is_held_back(partition: &PartitionSnapshot) -> bool {
 
 /// Coordinators are asked while transactions are in view, or one holds back a followed partition.
 fn are_wanted(found: &Findings) -> bool {
-    found.focus.sight.transactions
+    found.sight.transactions
         || found
             .followed_where(|_, partition| is_held_back(partition))
             .is_some()

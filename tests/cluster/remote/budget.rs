@@ -7,7 +7,7 @@ use klar::survey::{MAX_BYTES_PER_S, MAX_REQUESTS_PER_S};
 use klar::wire::{ApiKey, ErrorCode};
 
 use super::mock::{COMMITTED, RECORDS, topic_name};
-use super::stage::{Stage, lanes, rows};
+use super::stage::{Stage, groups, lanes, rows};
 
 fn with_offsets(picture: &ClusterSnapshot) -> Vec<String> {
     let topics = picture.topics.iter().filter(|topic| {
@@ -41,9 +41,9 @@ fn of_ten_thousand_topics_only_the_rows_in_view_are_asked_for() {
     );
     assert_eq!(stage.count(ApiKey::ListOffsets), 0);
 
-    stage.look_at(rows(5_000..5_030));
+    stage.list(rows(5_000..5_030));
     let (picture, _) = stage.run(4_000);
-    assert_eq!(with_offsets(&picture), rows(5_000..5_030).sight.topics);
+    assert_eq!(with_offsets(&picture), rows(5_000..5_030).topics);
     let mut ports: Vec<u16> = stage.open.values().copied().collect();
     ports.sort_unstable();
     assert_eq!(ports, [1, 2, 3], "one connection a broker");
@@ -75,14 +75,11 @@ fn of_ten_thousand_topics_only_the_rows_in_view_are_asked_for() {
 fn scrolling_stays_within_the_budget_and_leaves_no_old_offsets() {
     let mut stage = Stage::new(1_000);
     for first in 0..300 {
-        stage.look_at(rows(first * 3..first * 3 + 30));
+        stage.list(rows(first * 3..first * 3 + 30));
         stage.run(16);
     }
-    assert!(with_offsets(&stage.run(2_000).0).ends_with(&rows(897..927).sight.topics));
-    assert_eq!(
-        with_offsets(&stage.run(61_000).0),
-        rows(897..927).sight.topics
-    );
+    assert!(with_offsets(&stage.run(2_000).0).ends_with(&rows(897..927).topics));
+    assert_eq!(with_offsets(&stage.run(61_000).0), rows(897..927).topics);
     assert_within_budget(&stage);
 }
 
@@ -106,7 +103,7 @@ fn lanes_of_large_batches_fill_within_the_budget_and_are_read_once() {
 fn a_cluster_that_throttles_gets_its_pause() {
     let mut stage = Stage::new(3);
     stage.mock.throttle_ms = 10_000;
-    stage.look_at(rows(0..3));
+    stage.list(rows(0..3));
     assert!(stage.run(9_900).1.spent.throttled_until.is_some());
     assert_eq!(stage.asked.len(), 2, "ApiVersions and Metadata");
     stage.mock.throttle_ms = 0;
@@ -172,11 +169,9 @@ fn groups_in_view_bring_their_topics_along_also_in_the_versions_of_kafka_1() {
     for versions in [&[][..], &old] {
         let mut stage = Stage::new(3);
         stage.mock.versions.extend(versions.iter().copied());
-        let mut focus = rows(0..0);
-        focus.sight.groups = ["a1", "b1", "b3"].map(String::from).into();
-        stage.look_at(focus.clone());
+        stage.list(groups(&["a1", "b1", "b3"]));
         let (picture, remote) = stage.run(4_000);
-        assert_eq!(remote.described, focus.sight.groups);
+        assert_eq!(remote.described, ["a1", "b1", "b3"]);
         assert_eq!(with_offsets(&picture), [topic_name(0)]);
         for name in &remote.described {
             assert_eq!(
@@ -184,6 +179,7 @@ fn groups_in_view_bring_their_topics_along_also_in_the_versions_of_kafka_1() {
                 Some(RECORDS - COMMITTED)
             );
         }
+        stage.list(groups(&[]));
         stage.look_at(lanes(0, 5));
         let (picture, remote) = stage.run(62_000);
         assert_eq!(

@@ -87,12 +87,12 @@ fn the_picture_equals_the_brokers_own_and_follows_a_kill() {
         partition: FIRST,
         offset: Offset(1),
     });
-    focus.sight = Sight {
+    watcher.0.set_sight(Sight {
         settings: true,
         sizes: true,
         quorum: true,
         ..Sight::default()
-    };
+    });
     watcher.0.set_focus(focus.clone());
     cluster.link.set_focus(focus);
     agree("partitions", &cluster, &watcher, partitions);

@@ -6,7 +6,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use klar::client::{Action, Address, LinkId, Machine as _};
 use klar::ids::{Offset, PartitionIndex, Time};
-use klar::inspect::{ClusterSnapshot, Failure, Focus, LaneFocus, RemoteSnapshot};
+use klar::inspect::{ClusterSnapshot, Failure, Focus, LaneFocus, RemoteSnapshot, Sight};
 use klar::survey::Survey;
 use klar::wire::ApiKey;
 
@@ -67,7 +67,11 @@ impl Stage {
     }
 
     pub fn look_at(&mut self, focus: Focus) {
-        self.survey.look_at(self.now, focus);
+        self.survey.set_focus(self.now, focus);
+    }
+
+    pub fn list(&mut self, sight: Sight) {
+        self.survey.set_sight(self.now, sight);
     }
 
     pub fn count(&self, key: ApiKey) -> usize {
@@ -126,10 +130,19 @@ impl Stage {
 }
 
 /// A list with these topics in view.
-pub fn rows(numbers: Range<usize>) -> Focus {
-    let mut focus = Focus::default();
-    focus.sight.topics = numbers.map(topic_name).collect();
-    focus
+pub fn rows(numbers: Range<usize>) -> Sight {
+    Sight {
+        topics: numbers.map(topic_name).collect(),
+        ..Sight::default()
+    }
+}
+
+/// A list with these groups in view.
+pub fn groups(names: &[&str]) -> Sight {
+    Sight {
+        groups: names.iter().map(ToString::to_string).collect(),
+        ..Sight::default()
+    }
 }
 
 /// The lanes of the first topic.

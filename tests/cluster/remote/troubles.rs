@@ -7,7 +7,7 @@ use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 
 use super::mock::topic_name;
-use super::stage::{BOOTSTRAP, Fault, Stage, lanes, rows};
+use super::stage::{BOOTSTRAP, Fault, Stage, groups, lanes, rows};
 
 fn said(remote: &RemoteSnapshot) -> String {
     let (state, failure) = match &remote.state {
@@ -94,7 +94,7 @@ fn one_silent_broker_holds_up_no_other() {
     stage.run(2_000);
     stage.faults.insert(1, Fault::Silent);
     stage.mock.topics = 3;
-    stage.look_at(rows(2..3));
+    stage.list(rows(2..3));
     let (picture, remote) = stage.run(12_000);
     assert_eq!(remote.state, RemoteState::Connected);
     assert_eq!(
@@ -170,7 +170,7 @@ fn garbled_answers_leave_a_consistent_picture() {
             bytes.into()
         });
         let mut focus = lanes(980, 50);
-        focus.sight.groups = vec!["a1".into()];
+        stage.list(groups(&["a1"]));
         focus.record = Some(RecordFocus {
             topic: topic_name(1),
             partition: PartitionIndex(0),

@@ -185,7 +185,7 @@ fn each_page_asks_for_its_facts_and_says_why_they_are_withheld() {
             })
         });
         assert_shows(&open(&fixture, page), why);
-        assert!(asks(&fixture.focus().sight), "{page}");
+        assert!(asks(&fixture.sight()), "{page}");
     }
 }
 
@@ -199,10 +199,10 @@ fn a_large_cluster_opens_on_its_brokers_and_only_rows_in_view_are_asked_for() {
     window.get_by_label_contains("broker 1010, address b-1010.");
     let mut window = open(&fixture, "topics");
     let last = "team.events-00399".to_owned();
-    let asked = fixture.focus().sight.topics;
+    let asked = fixture.sight().topics;
     assert!(asked.len() < 40 && !asked.contains(&last), "{asked:?}");
     crate::rig::type_over(&mut window, "Filter topics", "00399");
-    assert_eq!(fixture.focus().sight.topics[1], last);
+    assert_eq!(fixture.sight().topics[1], last);
     window.get_by_label_contains("team.events-00399, 10, –, –, –");
 }
 

@@ -41,7 +41,7 @@ impl BrokerPage {
         ];
         self.tab_line(ui, scene, &all);
         let wanted = self.filter.trim().to_lowercase();
-        scene.focus.sight.settings |= scene.state.broker_tab == BrokerTab::Settings;
+        scene.sight.settings |= scene.state.broker_tab == BrokerTab::Settings;
         let clear = match scene.state.broker_tab {
             BrokerTab::Settings if broker.settings.is_empty() => {
                 missing(ui, scene, broker, Fact::BrokerSettings)
