@@ -183,6 +183,15 @@ fn a_cluster_is_opened_saved_opened_again_and_forgotten() {
     user.until_title("billing · PRODUCTION – klar");
     user.click("Open a cluster…");
     user.click("Edit: billing");
+    // This one would accept the saved password, but must not get it.
+    user.fill("Broker address", &guarded());
+    user.click("Reconnect");
+    user.until(|user| user.sees("The password of \"alice\" is needed"));
+    user.fill("Password", "alice-secret");
+    user.click("Reconnect");
+    user.until(|user| !user.sees("Edit the connection"));
+    user.click("Open a cluster…");
+    user.click("Edit: billing");
     user.fill("Cluster name", "staging");
     user.click("Production: mark the window red");
     user.click("Reconnect");
