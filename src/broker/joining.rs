@@ -17,7 +17,7 @@ use super::peers::Purpose;
 use super::replicas::partition::PartitionKey;
 use super::replicas::roles::partition_of;
 use crate::ids::{BrokerId, ConnectionId, ProducerEpoch, ProducerId, Time};
-use crate::storage::Marker;
+use crate::storage::{FirstSequence, Marker};
 use crate::txn::STATE_TOPIC;
 use crate::wire::messages::add_partitions_to_txn::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnTopic,
@@ -287,8 +287,12 @@ impl Broker {
             } else if log.has_open_transaction(who.producer, who.epoch) || !(adds || verifies) {
                 Verdict::May
             } else {
-                let first = if adds { 0.min(*sequence) } else { *sequence };
-                log.expect(who.producer, who.epoch, first);
+                let first = FirstSequence {
+                    epoch: who.epoch,
+                    sequence: *sequence,
+                    epoch_per_transaction: adds,
+                };
+                log.expect(who.producer, first);
                 Verdict::Unknown
             };
             verdicts.insert(*key, verdict);

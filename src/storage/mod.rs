@@ -20,6 +20,7 @@ mod disk;
 mod dump;
 mod epochs;
 mod error;
+mod first_sequences;
 mod format;
 mod log;
 mod offset_index;
@@ -58,6 +59,7 @@ pub use disk::{
 pub use dump::{DumpError, dump};
 pub use epochs::Epochs;
 pub use error::{AppendError, ReadError, StorageError};
+pub use first_sequences::FirstSequence;
 pub use log::{Log, LogState, Note, Opening, Recovered, Unsound};
 pub use owner::owner_of;
 pub use ports::Ports;

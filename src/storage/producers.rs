@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use super::aborted::AbortedTransaction;
 use super::error::AppendError;
+use super::first_sequences::FirstSequences;
 use super::format::{self, Fields, FormatError};
 use super::transactions::{OpenTransaction, Transactions};
 use crate::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Time};
@@ -17,9 +18,6 @@ use crate::wire::records::{BatchHeader, BatchView, EndMarker};
 
 /// Batches remembered per producer: clients have at most five requests in flight.
 pub const BATCHES_KEPT: usize = 5;
-
-/// Producers without state whose first sequence is known. Beyond, the one with the lowest id is forgotten.
-const BEGINNERS_KEPT: usize = 1_000;
 
 /// From this transaction version on every transaction has its own producer epoch (KIP-890).
 const EPOCH_PER_TRANSACTION: i8 = 2;
@@ -55,8 +53,7 @@ pub struct ProducerEntry {
 pub struct Producers {
     entries: BTreeMap<ProducerId, ProducerEntry>,
     transactions: Transactions,
-    /// Producers without an entry that asked to write, with the sequence they have to begin with at the latest.
-    beginners: BTreeMap<ProducerId, (ProducerEpoch, i32)>,
+    pub(super) first_sequences: FirstSequences,
 }
 
 /// What to do with a produced batch.
@@ -84,15 +81,8 @@ impl Producers {
             return Ok(Verdict::Append);
         }
         let Some(entry) = self.entries.get(&header.producer_id) else {
-            // Expired, or its records are gone: any sequence may begin (KIP-360), but none that overtook an earlier one.
-            return match self.beginners.get(&header.producer_id) {
-                Some((epoch, first))
-                    if *epoch == header.producer_epoch && *first < header.base_sequence =>
-                {
-                    in_order(header, Some(*first))
-                }
-                _ => Ok(Verdict::Append),
-            };
+            // Expired, or its records are gone: any sequence may begin (KIP-360).
+            return self.judge_first(header, false);
         };
         if header.producer_epoch < entry.epoch {
             return Err(fenced(
@@ -101,7 +91,10 @@ impl Producers {
                 header.producer_epoch,
             ));
         }
-        let verdict = entry.judge_sequence(header)?;
+        let verdict = match entry.judge_sequence(header)? {
+            Verdict::Append => self.judge_first(header, !entry.batches.is_empty())?,
+            duplicate => duplicate,
+        };
         match entry.transaction {
             Some(_) if verdict == Verdict::Append && !header.is_transactional() => {
                 Err(AppendError::OutsideTransaction {
@@ -109,6 +102,14 @@ impl Producers {
                 })
             }
             _ => Ok(verdict),
+        }
+    }
+
+    /// Refuses a batch that overtook the first one of its transaction.
+    fn judge_first(&self, header: &BatchHeader, has_batches: bool) -> Result<Verdict, AppendError> {
+        match self.first_sequences.overtaken(header, has_batches) {
+            None => Ok(Verdict::Append),
+            due => in_order(header, due),
         }
     }
 
@@ -137,33 +138,16 @@ impl Producers {
         }
     }
 
-    /// A producer asked to write and may have to wait: if nothing is known of it, no sequence behind `sequence` may be
-    /// its first one.
-    pub fn expect(&mut self, producer: ProducerId, epoch: ProducerEpoch, sequence: i32) {
-        if self.entries.contains_key(&producer) || sequence < 0 {
-            return;
-        }
-        let known = self.beginners.entry(producer).or_insert((epoch, sequence));
-        if epoch > known.0 {
-            *known = (epoch, sequence);
-        } else if epoch == known.0 {
-            known.1 = known.1.min(sequence);
-        }
-        if self.beginners.len() > BEGINNERS_KEPT {
-            self.beginners.pop_first();
-        }
-    }
-
     /// Notes a batch that is in the log, with its final offsets. Returns the transaction that it marks as aborted.
     pub fn note(&mut self, batch: &BatchView<'_>, now: Time) -> Option<AbortedTransaction> {
         let header = batch.header();
         if !header.has_producer() {
             return None;
         }
+        self.first_sequences.note(header);
         if header.is_control() {
             return self.note_marker(header, EndMarker::of(batch)?, now);
         }
-        self.beginners.remove(&header.producer_id);
         let entry = self.heard_of(header, now);
         let begins = header.is_transactional() && entry.transaction.is_none();
         if begins {

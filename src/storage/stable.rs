@@ -5,6 +5,7 @@ use bytes::Bytes;
 use super::aborted::{self, AbortedList, AbortedTransaction};
 use super::disk::Disk;
 use super::error::StorageError;
+use super::first_sequences::FirstSequence;
 use super::log::Log;
 use super::transactions::OpenTransaction;
 use crate::ids::{Offset, ProducerEpoch, ProducerId};
@@ -39,10 +40,9 @@ impl Log {
         entry.is_some_and(|entry| entry.epoch == epoch && entry.transaction.is_some())
     }
 
-    /// A producer asked to write and may have to wait: if nothing is known of it here, no sequence behind `sequence` may be
-    /// its first one.
-    pub fn expect(&mut self, producer: ProducerId, epoch: ProducerEpoch, sequence: i32) {
-        self.producers.expect(producer, epoch, sequence);
+    /// A producer asked to begin a transaction here and has to wait: no later batch may overtake this one.
+    pub fn expect(&mut self, producer: ProducerId, first: FirstSequence) {
+        self.producers.first_sequences.expect(producer, first);
     }
 
     /// Aborted transactions with records before `below` and a marker at `from` or later, by their markers.

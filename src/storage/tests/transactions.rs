@@ -7,7 +7,8 @@ use proptest::prelude::*;
 use super::support::*;
 use crate::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Time};
 use crate::storage::{
-    AppendError, Disk, Log, LogConfig, Marker, MemoryDisk, OpenTransaction, Opening, RealDisk, dump,
+    AppendError, Disk, FirstSequence, Log, LogConfig, Marker, MemoryDisk, OpenTransaction, Opening,
+    RealDisk, dump,
 };
 use crate::wire::records::{BatchBuilder, EndMarker, set_base};
 
@@ -135,10 +136,15 @@ fn what_is_late_is_fenced_t4() {
 fn what_overtook_an_earlier_batch_does_not_begin_a_producers_log() {
     let mut disk = MemoryDisk::new();
     let mut log = fresh(&mut disk, cold());
-    let (producer, epoch) = (ProducerId(8), ProducerEpoch(0));
-    log.expect(producer, epoch, 5);
-    log.expect(producer, epoch, 3);
-    log.expect(producer, epoch, 9);
+    // The limit holds for batches of an earlier epoch, too.
+    for (epoch, sequence) in [(0, 7), (1, 5), (1, 3), (1, 9), (0, 5)] {
+        let first = FirstSequence {
+            epoch: ProducerEpoch(epoch),
+            sequence,
+            epoch_per_transaction: false,
+        };
+        log.expect(ProducerId(8), first);
+    }
     let later = log.append(&mut disk, NOW, transactional(8, 0, 5, 1), EPOCH);
     let refused = matches!(later, Err(AppendError::OutOfOrderSequence { .. }));
     assert!(refused, "{later:?}");
