@@ -87,8 +87,9 @@ fn control_type(batch: &BatchView<'_>) -> Option<ControlType> {
 pub(super) struct LastBatches {
     /// First offsets, in order.
     batches: Vec<Offset>,
-    /// Producers of which no batch is remembered, with the epoch that fences earlier ones (P3).
-    markers: Vec<(ProducerId, ProducerEpoch)>,
+    /// Producers of which no batch is remembered, with the epoch that fences earlier ones (P3) and the timestamp of their
+    /// last write. Clients before transaction version 2 have any number of markers in one epoch, and the last is enough.
+    markers: Vec<(ProducerId, ProducerEpoch, i64)>,
 }
 
 impl LastBatches {
@@ -96,7 +97,7 @@ impl LastBatches {
         let mut last = LastBatches::default();
         for (id, entry) in producers.entries() {
             if entry.batches.is_empty() {
-                last.markers.push((id, entry.epoch));
+                last.markers.push((id, entry.epoch, entry.timestamp_ms));
             }
             let batches = entry.batches.iter();
             last.batches.extend(batches.map(|batch| batch.base_offset));
@@ -112,7 +113,11 @@ impl LastBatches {
         }
         match header.is_control() {
             true => {
-                let marker = (header.producer_id, header.producer_epoch);
+                let marker = (
+                    header.producer_id,
+                    header.producer_epoch,
+                    header.max_timestamp_ms,
+                );
                 self.markers.binary_search(&marker).is_ok()
             }
             false => self.batches.binary_search(&header.base_offset).is_ok(),

@@ -125,7 +125,8 @@ fn transact(disk: &mut dyn Disk, log: &mut Log, sequence: i32, pair: Pair, commi
         },
         transaction_version: 1,
     };
-    log.append_marker(disk, NOW, &marker, EPOCH).unwrap();
+    let now = NOW.plus_ms(log.log_end().0);
+    log.append_marker(disk, now, &marker, EPOCH).unwrap();
 }
 
 /// The offsets of a key's records.
@@ -220,6 +221,29 @@ fn aborted_records_go_at_once_and_their_marker_once_nobody_needs_it() {
     assert_eq!(left(&mut log, later(2), 3), (vec![0, 2, 3, 4], 1));
     assert_eq!(left(&mut log, later(2), 4), (vec![0, 2, 3, 4], 1));
     assert_eq!(left(&mut log, later(3), 5), (vec![0, 3, 4], 0));
+}
+
+#[test]
+fn offsets_committed_in_one_producer_epoch_leave_only_the_last_marker() {
+    let mut disk = MemoryDisk::new();
+    let mut log = fresh(&mut disk, config());
+    for n in 0..10 {
+        // As a group's coordinator writes: without a sequence.
+        transact(&mut disk, &mut log, -1, (Some(99), Some(n)), true);
+    }
+    append(
+        &mut disk,
+        &mut log,
+        3,
+        keyed(&[(Some(99), Some(10))], Codec::None),
+    );
+    counting(&mut disk, &mut log, 30, 30);
+    for run in 1..=4 {
+        compact(&mut disk, &mut log, NOW.plus_ms(run * DAY_MS), run as u64).unwrap();
+    }
+    let (records, _) = contents(&mut disk, &mut log);
+    let left: Vec<i64> = records.range(..20).map(|(offset, _)| *offset).collect();
+    assert_eq!((left, log.producer_count()), (vec![19], 1));
 }
 
 #[test]
