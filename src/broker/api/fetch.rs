@@ -442,7 +442,7 @@ impl Broker {
             };
             let key = (id, one.partition);
             if let Some(partition) = partition_of(&mut self.replicas.topics, key) {
-                partition.watchers.insert(connection);
+                partition.watch(connection);
                 watched.push(key);
             }
         }

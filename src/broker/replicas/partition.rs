@@ -180,6 +180,13 @@ impl Partition {
         self.log.as_ref().map_or(self.high_watermark, stable)
     }
 
+    /// Has a fetch wait for more records.
+    pub fn watch(&mut self, connection: ConnectionId) {
+        // The last stable offset may have gone back while another broker led. Reaching the old one again is news then.
+        self.told_stable = self.told_stable.min(self.last_stable());
+        self.watchers.insert(connection);
+    }
+
     /// Whether the last stable offset has moved since this was last asked.
     pub fn has_stable_news(&mut self) -> bool {
         let stable = self.last_stable();
@@ -227,5 +234,22 @@ impl Partition {
         if let Role::Leader(leader) = &self.role {
             leader.check();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_last_stable_offset_that_went_back_is_news_when_it_returns() {
+        let mut partition = Partition::elsewhere(LeaderEpoch(0));
+        partition.high_watermark = Offset(5);
+        assert!(partition.has_stable_news());
+        partition.high_watermark = Offset(3);
+        partition.watch(ConnectionId(1));
+        assert!(!partition.has_stable_news());
+        partition.high_watermark = Offset(5);
+        assert!(partition.has_stable_news());
     }
 }
