@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::classic::bytes_of;
 use super::partitions::Partitions;
-use super::record::{KeyValue, Record, RecordError, opened_value, versioned};
+use super::record::{KeyValue, Record, RecordError, opened_value};
 use crate::ids::TopicId;
 use crate::wire::messages::consumer_group_current_member_assignment_key as current_key;
 use crate::wire::messages::consumer_group_current_member_assignment_value as current_value;
@@ -22,7 +22,7 @@ use crate::wire::messages::consumer_group_target_assignment_member_key::Consumer
 use crate::wire::messages::consumer_group_target_assignment_member_value as target_value;
 use crate::wire::messages::consumer_group_target_assignment_metadata_key::ConsumerGroupTargetAssignmentMetadataKey;
 use crate::wire::messages::consumer_group_target_assignment_metadata_value::ConsumerGroupTargetAssignmentMetadataValue;
-use crate::wire::{EncodeError, Reader, Writer};
+use crate::wire::{EncodeError, Reader, Writer, versioned};
 
 /// One part of a group; without a value that part is gone.
 #[derive(Debug, Clone, PartialEq, Eq)]

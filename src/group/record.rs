@@ -13,7 +13,7 @@ use crate::wire::messages::group_metadata_key::GroupMetadataKey;
 use crate::wire::messages::group_metadata_value::{GroupMetadataValue, MemberMetadata};
 use crate::wire::messages::offset_commit_key::OffsetCommitKey;
 use crate::wire::messages::offset_commit_value::OffsetCommitValue;
-use crate::wire::{DecodeError, EncodeError, Reader, Writer};
+use crate::wire::{DecodeError, EncodeError, Reader, split_version, versioned};
 
 /// One thing written.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -161,7 +161,7 @@ impl Record {
     /// # Errors
     /// Bytes that are not what their kind says.
     pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<Record>, RecordError> {
-        let (kind, mut key) = opened(key)?;
+        let (kind, mut key) = split_version(key).ok_or(RecordError::Cut)?;
         if OFFSET_KINDS.contains(&kind) {
             let key = OffsetCommitKey::decode(&mut key, kind)?;
             let committed = value.map(|value| committed_in(value, kind)).transpose()?;
@@ -182,30 +182,12 @@ impl Record {
     }
 }
 
-pub(super) fn versioned(
-    version: i16,
-    body: impl FnOnce(&mut Writer) -> Result<(), EncodeError>,
-) -> Result<Bytes, EncodeError> {
-    let mut writer = Writer::new();
-    body(&mut writer)?;
-    let mut bytes = version.to_be_bytes().to_vec();
-    bytes.extend_from_slice(&writer.finish_value());
-    Ok(bytes.into())
-}
-
-/// The version bytes begin with, and what follows.
-fn opened(bytes: &[u8]) -> Result<(i16, Reader), RecordError> {
-    let (version, rest) = bytes.split_first_chunk::<2>().ok_or(RecordError::Cut)?;
-    let reader = Reader::new(Bytes::copy_from_slice(rest));
-    Ok((i16::from_be_bytes(*version), reader))
-}
-
 pub(super) fn opened_value(
     value: &[u8],
     kind: i16,
     newest: i16,
 ) -> Result<(i16, Reader), RecordError> {
-    let (version, reader) = opened(value)?;
+    let (version, reader) = split_version(value).ok_or(RecordError::Cut)?;
     match (0..=newest).contains(&version) {
         true => Ok((version, reader)),
         false => Err(RecordError::Version { kind, version }),

@@ -260,16 +260,28 @@ fn metadata() -> Partition {
     ("__cluster_metadata".to_owned(), PartitionIndex(0))
 }
 
+/// The segment files of a log with their contents, in the order of their offsets.
+fn segments(disk: &MemoryDisk, dir: &Path) -> Result<Vec<(PathBuf, Bytes)>, String> {
+    let read = |path: PathBuf| {
+        let file = read_file(disk, &path).map_err(|error| error.to_string())?;
+        Ok((path, file))
+    };
+    files(disk, dir, "log").into_iter().map(read).collect()
+}
+
+fn files(disk: &MemoryDisk, dir: &Path, extension: &str) -> Vec<PathBuf> {
+    let mut paths = disk.paths();
+    paths.retain(|path| {
+        path.parent() == Some(dir) && path.extension().is_some_and(|e| e == extension)
+    });
+    paths
+}
+
 /// Every batch in the segment files of a log, by base offset; or what is wrong with them.
 fn read_log(disk: &MemoryDisk, dir: &Path) -> Result<BTreeMap<Offset, Batch>, String> {
     let mut found = BTreeMap::new();
     let mut end = (Offset::ZERO, LeaderEpoch::NONE);
-    for path in disk.paths() {
-        let is_segment = path.extension().is_some_and(|ending| ending == "log");
-        if path.parent() != Some(dir) || !is_segment {
-            continue;
-        }
-        let file = read_file(disk, &path).map_err(|error| error.to_string())?;
+    for (path, file) in segments(disk, dir)? {
         for batch in batches(&file) {
             let batch = batch.map_err(|error| format!("{}: {error}", path.display()))?;
             let header = *batch.header();
@@ -298,12 +310,7 @@ fn is_compacted(topic: &TopicSnapshot) -> bool {
 fn read_records(disk: &MemoryDisk, dir: &Path) -> Result<BTreeMap<Offset, Batch>, String> {
     let mut found = BTreeMap::new();
     let mut end = None;
-    for path in disk.paths() {
-        let is_segment = path.extension().is_some_and(|ending| ending == "log");
-        if path.parent() != Some(dir) || !is_segment {
-            continue;
-        }
-        let file = read_file(disk, &path).map_err(|error| error.to_string())?;
+    for (path, file) in segments(disk, dir)? {
         for batch in batches(&file) {
             let batch = batch.map_err(|error| format!("{}: {error}", path.display()))?;
             let header = *batch.header();
@@ -334,10 +341,7 @@ fn read_records(disk: &MemoryDisk, dir: &Path) -> Result<BTreeMap<Offset, Batch>
 
 /// Whether the disk refused to remove segments that are part of a merged one by now.
 fn is_superseded(disk: &MemoryDisk, dir: &Path) -> bool {
-    let merged = |path: &&PathBuf| path.extension().is_some_and(|ending| ending == "merged");
-    let paths = disk.paths();
-    let mut merged = paths.iter().filter(merged);
-    merged.any(|path| path.parent() == Some(dir))
+    !files(disk, dir, "merged").is_empty()
 }
 
 pub(super) fn read_file(disk: &MemoryDisk, path: &Path) -> std::io::Result<Bytes> {

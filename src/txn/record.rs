@@ -6,7 +6,7 @@ use super::transaction::{Partitions, Producer, Transaction, TransactionState};
 use crate::ids::{ProducerEpoch, ProducerId};
 use crate::wire::messages::transaction_log_key::TransactionLogKey;
 use crate::wire::messages::transaction_log_value::{PartitionsSchema, TransactionLogValue};
-use crate::wire::{DecodeError, EncodeError, Reader, Writer};
+use crate::wire::{DecodeError, EncodeError, split_version, versioned};
 
 /// The only kind of key there is.
 const KIND: i16 = 0;
@@ -55,7 +55,7 @@ impl Record {
     /// # Errors
     /// Bytes that are not what their kind says.
     pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<Record>, RecordError> {
-        let (kind, mut key) = opened(key)?;
+        let (kind, mut key) = split_version(key).ok_or(RecordError::Cut)?;
         if kind != KIND {
             return Ok(None);
         }
@@ -64,24 +64,6 @@ impl Record {
             transaction: value.map(transaction_in).transpose()?,
         }))
     }
-}
-
-fn versioned(
-    version: i16,
-    body: impl FnOnce(&mut Writer) -> Result<(), EncodeError>,
-) -> Result<Bytes, EncodeError> {
-    let mut writer = Writer::new();
-    body(&mut writer)?;
-    let mut bytes = version.to_be_bytes().to_vec();
-    bytes.extend_from_slice(&writer.finish_value());
-    Ok(bytes.into())
-}
-
-/// The version bytes begin with, and what follows.
-fn opened(bytes: &[u8]) -> Result<(i16, Reader), RecordError> {
-    let (version, rest) = bytes.split_first_chunk::<2>().ok_or(RecordError::Cut)?;
-    let reader = Reader::new(Bytes::copy_from_slice(rest));
-    Ok((i16::from_be_bytes(*version), reader))
 }
 
 fn value_of(transaction: &Transaction) -> TransactionLogValue {
@@ -110,7 +92,7 @@ fn value_of(transaction: &Transaction) -> TransactionLogValue {
 }
 
 fn transaction_in(value: &[u8]) -> Result<Transaction, RecordError> {
-    let (version, mut reader) = opened(value)?;
+    let (version, mut reader) = split_version(value).ok_or(RecordError::Cut)?;
     if !(0..=VERSION).contains(&version) {
         return Err(RecordError::Version(version));
     }

@@ -16,10 +16,12 @@ mod reader;
 pub mod records;
 pub mod request;
 pub mod response;
+mod versioned;
 mod writer;
 
 pub use apis::ApiKey;
 pub use codec::{DecodeError, EncodeError, Item, RecordRanges};
 pub use errors::ErrorCode;
 pub use reader::Reader;
+pub(crate) use versioned::{split_version, versioned};
 pub use writer::Writer;

@@ -29,23 +29,13 @@ use crate::wire::ApiKey;
 pub(in crate::broker) const PATIENCE_MS: i64 = 1_000;
 /// How many groups, or partitions, one request may name again.
 const MAX_NAMED_AGAIN: usize = 10;
-/// Milliseconds after which a coordinator that may not write looks again.
-const RETRY_MS: i64 = 200;
 
 /// Everything this broker coordinates, by partition of `__consumer_offsets`.
 #[derive(Debug, Default)]
 pub(in crate::broker) struct Groups {
     pub(super) led: Shards<Shard>,
-    /// Leaderships may have changed: they are to be looked at.
-    pub(super) stale: bool,
     /// Topics that are gone, with what was committed for them.
     pub(super) topics_gone: BTreeSet<String>,
-    /// After a coordinator might not write, none is looked after before this moment.
-    pub(super) not_before: Option<Time>,
-    /// When a coordinator wants to be looked after.
-    wakeup: Option<Time>,
-    /// Something happened that may have moved that.
-    pub(super) restless: bool,
 }
 
 /// Why a group's request is not answered here and now.
@@ -135,17 +125,9 @@ impl From<Refusal> for NotHere {
 }
 
 impl Groups {
-    /// Of a broker that has just opened its logs: what it leads already is read at once, asked for or not.
-    pub fn at_start() -> Groups {
-        Groups {
-            stale: true,
-            ..Groups::default()
-        }
-    }
-
     /// Has leaderships checked before the verb is over.
     pub fn look_again(&mut self) {
-        self.stale = true;
+        self.led.stale = true;
     }
 
     /// Has the offsets deleted that were committed for a topic.
@@ -157,8 +139,7 @@ impl Groups {
 
     /// Whether some groups this broker coordinates are not known yet.
     pub fn is_loading(&self) -> bool {
-        // Before its first verb a broker has not even looked which.
-        self.stale || self.led.is_loading()
+        self.led.is_loading()
     }
 
     /// The groups of every partition that is read, for pictures.
@@ -264,7 +245,7 @@ impl Broker {
                 Err(_) => self.refuse_waiting(to, Refusal::NotAvailable),
             }
         }
-        self.groups.restless = true;
+        self.groups.led.restless = true;
         self.shown.groups = None;
         match written {
             Ok(()) => Ok((own, gate)),
@@ -361,9 +342,8 @@ impl Broker {
     /// Reads on in the partitions that are being read.
     fn load_groups(&mut self, now: Time) {
         let (node, groups) = (&mut self.node, &mut self.groups);
-        let loaded = groups.led.load(node, &mut self.replicas, now);
-        groups.restless |= loaded.tried;
-        for index in loaded.served {
+        let served = groups.led.load(node, &mut self.replicas, now);
+        for index in served {
             self.shown.groups = None;
             self.waits.retry = true;
             let Some(coordinator) = groups.led.by_partition.get(&index) else {
@@ -378,31 +358,21 @@ impl Broker {
 
     /// What every verb does for groups at its end.
     pub(super) fn drive_groups(&mut self, now: Time) {
-        if std::mem::take(&mut self.groups.stale) {
+        if std::mem::take(&mut self.groups.led.stale) {
             self.align_coordinators(now);
             self.waits.retry = true;
         }
         self.load_groups(now);
         self.forget_gone_topics(now);
-        if std::mem::take(&mut self.groups.restless) {
-            self.groups.wakeup = self.groups.led.next_wakeup();
-        }
+        self.groups.led.plan_wakeup();
     }
 
     /// What time does to groups.
     pub(in crate::broker) fn tick_groups(&mut self, now: Time) {
-        if self.groups.not_before.is_some_and(|at| at <= now) {
-            self.groups.not_before = None;
-            self.groups.restless = true;
-        }
-        if self.groups.wakeup.is_none_or(|at| at > now) {
-            return;
-        }
-        self.groups.restless = true;
-        for index in self.groups.led.expired(now) {
+        for index in self.groups.led.on_tick(now) {
             if !self.may_write(&self.groups.led, index) {
                 // Members are not thrown out while nobody can write that they are.
-                self.groups.not_before = Some(now.plus_ms(RETRY_MS));
+                self.groups.led.retry_later(now);
                 continue;
             }
             if let Some(coordinator) = self.groups.led.by_partition.get_mut(&index) {
@@ -432,17 +402,7 @@ impl Broker {
 
     /// When a coordinator wants to be looked after.
     pub(in crate::broker) fn groups_wakeup(&self) -> Option<Time> {
-        let Groups {
-            wakeup, not_before, ..
-        } = self.groups;
-        if self.groups.stale {
-            // Before its first verb.
-            return Some(Time::default());
-        }
-        match (wakeup, not_before) {
-            (Some(wakeup), Some(not_before)) => Some(wakeup.max(not_before)),
-            (wakeup, _) => wakeup,
-        }
+        self.groups.led.next_wakeup()
     }
 
     fn tell_group_news(&mut self, news: News) {

@@ -68,6 +68,14 @@ pub(in crate::broker) struct Shards<S> {
     pub by_partition: BTreeMap<i32, Coordinator<S>>,
     /// Partitions that are being read.
     loading: BTreeSet<i32>,
+    /// Leaderships may have changed. True at the start, so that a broker reads the partitions it leads unasked.
+    pub stale: bool,
+    /// When the next partition is to be read or something expires.
+    wakeup: Option<Time>,
+    /// Something happened that may have moved `wakeup`.
+    pub restless: bool,
+    /// After a coordinator could not write, the next attempt waits until then.
+    not_before: Option<Time>,
 }
 
 /// One partition of an internal topic that this broker leads.
@@ -92,20 +100,15 @@ pub(in crate::broker) enum Stage {
     Active,
 }
 
-/// What reading on came to.
-#[derive(Debug, Default)]
-pub(in crate::broker) struct Loaded {
-    /// Something was read, or could not be.
-    pub tried: bool,
-    /// Partitions that are served from now on.
-    pub served: Vec<i32>,
-}
-
 impl<S> Default for Shards<S> {
     fn default() -> Shards<S> {
         Shards {
             by_partition: BTreeMap::new(),
             loading: BTreeSet::new(),
+            stale: true,
+            wakeup: None,
+            restless: false,
+            not_before: None,
         }
     }
 }
@@ -122,22 +125,43 @@ impl<S: State> Shards<S> {
     pub fn is_loading(&self) -> bool {
         let mut coordinators = self.by_partition.values();
         // What cannot be read is nobody's, as in Kafka: it does not keep the others from being listed.
-        coordinators.any(|c| c.stage != Stage::Active && c.trouble.is_none())
+        self.stale || coordinators.any(|c| c.stage != Stage::Active && c.trouble.is_none())
     }
 
     /// When there is something to read on, or something expires.
     pub fn next_wakeup(&self) -> Option<Time> {
+        match self.stale {
+            true => Some(Time::default()),
+            false => self.wakeup.max(self.not_before),
+        }
+    }
+
+    /// A coordinator cannot write now and tries again after a pause.
+    pub fn retry_later(&mut self, now: Time) {
+        self.not_before = Some(now.plus_ms(RETRY_MS));
+    }
+
+    /// Works out the next wake-up if it may have moved. To be called at the end of every verb.
+    pub fn plan_wakeup(&mut self) {
+        if !std::mem::take(&mut self.restless) {
+            return;
+        }
         let coordinators = self.by_partition.values();
         let wakeups = coordinators.filter_map(|coordinator| match coordinator.stage {
             // At once, unless it has just failed: reading goes on.
             Stage::Loading(_) => Some(coordinator.not_before.unwrap_or_default()),
             Stage::Active => coordinator.shard.expires_at(),
         });
-        wakeups.min()
+        self.wakeup = wakeups.min();
     }
 
-    /// Partitions in which something expires by now.
-    pub fn expired(&self, now: Time) -> Vec<i32> {
+    /// Returns the partitions in which something expires by now.
+    pub fn on_tick(&mut self, now: Time) -> Vec<i32> {
+        self.restless |= self.not_before.take_if(|at| *at <= now).is_some();
+        if self.wakeup.is_none_or(|at| at > now) {
+            return Vec::new();
+        }
+        self.restless = true;
         let expired = self.served();
         let expired = expired.filter(|(_, shard)| shard.expires_at().is_some_and(|at| at <= now));
         expired.map(|(index, _)| index).collect()
@@ -179,9 +203,10 @@ impl<S: State> Shards<S> {
         }
     }
 
-    /// Reads on in the partitions that are being read. One that cannot be read holds no other up.
-    pub fn load(&mut self, node: &mut Node, replicas: &mut Replicas, now: Time) -> Loaded {
-        let mut loaded = Loaded::default();
+    /// Reads on in the partitions that are being read. One that cannot be read holds no other up. Returns those that are
+    /// served from now on.
+    pub fn load(&mut self, node: &mut Node, replicas: &mut Replicas, now: Time) -> Vec<i32> {
+        let mut served = Vec::new();
         let mut budget = LOAD_BYTES;
         let loading: Vec<i32> = self.loading.iter().copied().collect();
         for index in loading {
@@ -192,7 +217,7 @@ impl<S: State> Shards<S> {
             if coordinator.not_before.is_some_and(|at| at > now) {
                 continue;
             }
-            loaded.tried = true;
+            self.restless = true;
             loop {
                 let Some(used) = coordinator.load_piece(node, replicas, now, budget) else {
                     coordinator.not_before = Some(now.plus_ms(RETRY_MS));
@@ -201,15 +226,15 @@ impl<S: State> Shards<S> {
                 budget = budget.saturating_sub(used);
                 if coordinator.stage == Stage::Active {
                     self.loading.remove(&index);
-                    loaded.served.push(index);
+                    served.push(index);
                     break;
                 }
                 if budget == 0 {
-                    return loaded;
+                    return served;
                 }
             }
         }
-        loaded
+        served
     }
 
     /// Reads a partition again, because its state differs from the log. Returns the old state.

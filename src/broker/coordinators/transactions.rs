@@ -28,8 +28,6 @@ use crate::txn::{
 };
 use crate::wire::{ApiKey, ErrorCode};
 
-/// Milliseconds after which a coordinator that may not write looks again.
-const RETRY_MS: i64 = 200;
 /// Milliseconds a client's request waits for the transaction before to end.
 const ENDING_MS: i64 = 100;
 /// The same for a broker's request, which others wait behind.
@@ -39,19 +37,11 @@ const ENDING_BROKER_MS: i64 = 20;
 #[derive(Debug, Default)]
 pub(in crate::broker) struct Transactions {
     pub(super) led: Shards<Shard>,
-    /// Leaderships may have changed: they are to be looked at.
-    stale: bool,
     /// Decided transactions by partition, each with the offset below which everything is to be committed first.
     decided: BTreeMap<i32, VecDeque<(Offset, String)>>,
     pub(super) markers: Markers,
     /// There may be markers to be sent.
     pub(super) markers_due: bool,
-    /// After a coordinator might not write, none is looked after before this moment.
-    not_before: Option<Time>,
-    /// When a coordinator wants to be looked after.
-    wakeup: Option<Time>,
-    /// Something happened that may have moved that.
-    restless: bool,
     fenced: EventRate,
     timed_out: EventRate,
 }
@@ -83,23 +73,15 @@ impl State for Shard {
 }
 
 impl Transactions {
-    /// Of a broker that has just opened its logs: what it leads already is read at once, asked for or not.
-    pub fn at_start() -> Transactions {
-        Transactions {
-            stale: true,
-            ..Transactions::default()
-        }
-    }
-
     /// Has leaderships checked before the verb is over.
     pub fn look_again(&mut self) {
-        self.stale = true;
+        self.led.stale = true;
         self.markers_due = true;
     }
 
     /// Whether some transactions this broker coordinates are not known yet.
     pub fn is_loading(&self) -> bool {
-        self.stale || self.led.is_loading()
+        self.led.is_loading()
     }
 
     /// The transactional ids of every partition that is read.
@@ -242,7 +224,7 @@ impl Broker {
             self.control.producer_ids.next();
         }
         if !turn.records.is_empty() {
-            self.transactions.restless = true;
+            self.transactions.led.restless = true;
             self.shown.transactions = None;
             if let Err(why) = self.write_transactions(now, index, &turn) {
                 self.on_transactions_unwritten(now, index, &why);
@@ -318,11 +300,10 @@ impl Broker {
     /// Reads on in the partitions that are being read. What an earlier coordinator decided there is carried out.
     fn load_transactions(&mut self, now: Time) {
         let transactions = &mut self.transactions;
-        let loaded = transactions
+        let served = transactions
             .led
             .load(&mut self.node, &mut self.replicas, now);
-        transactions.restless |= loaded.tried;
-        for index in loaded.served {
+        for index in served {
             self.shown.transactions = None;
             self.waits.retry = true;
             let Some(coordinator) = transactions.led.by_partition.get(&index) else {
@@ -343,7 +324,7 @@ impl Broker {
 
     /// What every verb does for transactions at its end.
     pub(super) fn drive_transactions(&mut self, now: Time) {
-        if std::mem::take(&mut self.transactions.stale) {
+        if std::mem::take(&mut self.transactions.led.stale) {
             self.align_transactions(now);
             self.waits.retry = true;
         }
@@ -353,9 +334,7 @@ impl Broker {
             self.send_markers(now);
         }
         self.complete_ended(now);
-        if std::mem::take(&mut self.transactions.restless) {
-            self.transactions.wakeup = self.transactions.led.next_wakeup();
-        }
+        self.transactions.led.plan_wakeup();
     }
 
     /// Has the transactions ended whose decision is committed by now.
@@ -388,7 +367,7 @@ impl Broker {
         let mut markers = std::mem::take(&mut self.transactions.markers);
         let ended = markers.take_ended(|index| self.may_write(&self.transactions.led, index));
         if markers.has_ended() {
-            self.transactions.not_before = Some(now.plus_ms(RETRY_MS));
+            self.transactions.led.retry_later(now);
         }
         self.transactions.markers = markers;
         for (index, ids) in ended {
@@ -407,26 +386,18 @@ impl Broker {
     pub(in crate::broker) fn tick_transactions(&mut self, now: Time) {
         let markers = self.transactions.markers.next_wakeup();
         self.transactions.markers_due |= markers.is_some_and(|at| at <= now);
-        if self.transactions.not_before.is_some_and(|at| at <= now) {
-            self.transactions.not_before = None;
-            self.transactions.restless = true;
-        }
-        if self.transactions.wakeup.is_none_or(|at| at > now) {
-            return;
-        }
-        self.transactions.restless = true;
-        for index in self.transactions.led.expired(now) {
+        for index in self.transactions.led.on_tick(now) {
             let may_write = self.may_write(&self.transactions.led, index);
             let spare = self.spare_producer_id();
             let coordinator = self.transactions.led.by_partition.get_mut(&index);
             let Some(coordinator) = coordinator.filter(|_| may_write) else {
-                self.transactions.not_before = Some(now.plus_ms(RETRY_MS));
+                self.transactions.led.retry_later(now);
                 continue;
             };
             let mut turn = Turn::default();
             coordinator.shard.on_tick(&mut turn, now, spare);
             if turn.needs_producer_id {
-                self.transactions.not_before = Some(now.plus_ms(RETRY_MS));
+                self.transactions.led.retry_later(now);
                 self.refill_producer_ids(now);
             }
             self.carry_transactions_out(now, index, turn);
@@ -435,17 +406,7 @@ impl Broker {
 
     /// When a coordinator of transactions wants to be looked after.
     pub(in crate::broker) fn transactions_wakeup(&self) -> Option<Time> {
-        let Transactions {
-            wakeup, not_before, ..
-        } = self.transactions;
-        if self.transactions.stale {
-            // Before its first verb.
-            return Some(Time::default());
-        }
-        let wakeup = match (wakeup, not_before) {
-            (Some(wakeup), Some(not_before)) => Some(wakeup.max(not_before)),
-            (wakeup, not_before) => wakeup.or(not_before),
-        };
+        let wakeup = self.transactions.led.next_wakeup();
         let markers = self.transactions.markers.next_wakeup();
         [wakeup, markers].into_iter().flatten().min()
     }

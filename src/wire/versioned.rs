@@ -1,0 +1,24 @@
+//! Keys and values of internal topics: an int16 version, then a message in that version.
+
+use bytes::Bytes;
+
+use super::{EncodeError, Reader, Writer};
+
+/// The version, followed by what `body` writes.
+pub(crate) fn versioned(
+    version: i16,
+    body: impl FnOnce(&mut Writer) -> Result<(), EncodeError>,
+) -> Result<Bytes, EncodeError> {
+    let mut writer = Writer::new();
+    body(&mut writer)?;
+    let mut bytes = version.to_be_bytes().to_vec();
+    bytes.extend_from_slice(&writer.finish_value());
+    Ok(bytes.into())
+}
+
+/// The version and a reader of the message; `None` if the bytes are too short for a version.
+pub(crate) fn split_version(bytes: &[u8]) -> Option<(i16, Reader)> {
+    let (version, rest) = bytes.split_first_chunk::<2>()?;
+    let reader = Reader::new(Bytes::copy_from_slice(rest));
+    Some((i16::from_be_bytes(*version), reader))
+}
