@@ -256,16 +256,15 @@ impl Broker {
     fn show_broker(&mut self) -> Arc<BrokerSnapshot> {
         let connections = u32::try_from(self.connections.count()).unwrap_or(u32::MAX);
         let log_bytes = self.shown.log_bytes;
-        if let Some(shown) = &self.shown.broker
-            && shown.connections == connections
-            && shown.log_bytes == log_bytes
-        {
+        if let Some(shown) = &mut self.shown.broker {
+            if (shown.connections, shown.log_bytes) != (connections, log_bytes) {
+                // Copies the settings only if somebody still holds the last picture.
+                let changed = Arc::make_mut(shown);
+                (changed.connections, changed.log_bytes) = (connections, log_bytes);
+            }
             return Arc::clone(shown);
         }
-        let settings = match &self.shown.broker {
-            Some(shown) => shown.settings.clone(),
-            None => self.node.settings.all(&self.node.image),
-        };
+        let settings = self.node.settings.all(&self.node.image);
         let listen = self.node.config.between_brokers().address;
         let shown = Arc::new(BrokerSnapshot {
             id: self.node.config.id,
