@@ -158,7 +158,7 @@ impl<'a> Check<'a> {
             told.committed.is_none() && told.commits && told.values.iter().all(unseen)
         });
         let doubtful: BTreeSet<_> = doubtful.flat_map(|told| &told.transformed).collect();
-        let first = history.places.first().map(|(topic, _)| topic.as_str());
+        let first = transactions.source.as_deref();
         let mut missed = Vec::new();
         for value in &self.shown {
             let place = self.there.get(value).map(|place| usize::from(place.0));

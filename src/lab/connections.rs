@@ -8,14 +8,17 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 
 use super::dice::between;
-use super::world::{Happening, World};
+use super::world::{Happening, Part, World};
 use crate::broker::effect::PeerLane;
 use crate::client::LinkId;
 use crate::ids::{BrokerId, ConnectionId, Time};
 use crate::links::{End, Fate, Links};
+use crate::wire::ApiKey;
 
 /// How long a broker waits for a connection to another one, milliseconds.
 const CONNECT_TIMEOUT_MS: i64 = 1_000;
+/// How much later the copy of a request arrives, microseconds: from, to.
+const LATE_US: (u64, u64) = (20_000, 1_500_000);
 
 /// Who opened a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -134,6 +137,33 @@ impl World {
         } else {
             connection.outbox.push(frame);
         }
+    }
+
+    /// Has some requests that end a transaction arrive again, like an attempt that its sender gave up on (T4). A bad wire
+    /// cannot do that: it delays the retry as long as the first attempt.
+    pub(super) fn repeat_late(&mut self, id: ConnectionId, frame: &Bytes) {
+        let key = frame.first_chunk().map(|key| i16::from_be_bytes(*key));
+        let api = key.and_then(ApiKey::from_code);
+        let ends = matches!(api, Some(ApiKey::EndTxn | ApiKey::WriteTxnMarkers));
+        let percent = u64::from(self.schedule.late_ends);
+        if !ends || percent == 0 || self.part != Part::Faults {
+            return;
+        }
+        let Some(first) = self.net.open.get(&id).filter(|first| first.caller_open) else {
+            return;
+        };
+        if between(&mut self.dice.net, (1, 100)) > percent {
+            return;
+        }
+        let again = self.connect(first.caller, first.to);
+        if let Some(connection) = self.net.open.get_mut(&again) {
+            (connection.caller_open, connection.accepted) = (false, true);
+        }
+        self.tally.count("end of a transaction repeated late");
+        let late_us = between(&mut self.dice.net, LATE_US);
+        let at = self.arrival(late_us);
+        self.at(at, Happening::There(again, Piece::Request(frame.clone())));
+        self.at(at, Happening::There(again, Piece::Close));
     }
 
     /// The caller lets go of a connection.

@@ -69,6 +69,7 @@ impl World {
         };
         connection.busy = true;
         let to = connection.to;
+        self.repeat_late(id, &frame);
         self.snoop.request(id, &frame, &mut self.tally);
         self.trace.event(self.now, &[5, id.0], Some(&frame), || {
             format!(

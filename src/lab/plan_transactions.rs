@@ -8,7 +8,9 @@ use rand::seq::IndexedRandom as _;
 
 use super::dice::stream;
 use super::plan_members;
-use super::schedule::{ReaderPlan, Schedule, TransactorPlan};
+use super::schedule::{Fault, ReaderPlan, Schedule, TransactorPlan};
+use super::transforming::SESSION_MS;
+use crate::inspect::Durability;
 
 /// Producers that write in transactions, at most, besides those that transform.
 const MOST_WRITERS: u32 = 3;
@@ -53,17 +55,33 @@ pub(super) fn plan(schedule: &mut Schedule, of_eight: u32) {
         request_timeout_ms: 1_000,
         read_committed: true,
     });
-    schedule.settings.extend(settings(dice));
+    let transforms = schedule
+        .transactors
+        .iter()
+        .any(|one| one.transforms.is_some());
+    schedule.settings.extend(settings(dice, transforms));
+    // Without a sync before each answer, a power loss takes epochs and decisions that partitions have already acted on.
+    // Transactions promise nothing then (docs/transactions.md).
+    if schedule
+        .faults
+        .iter()
+        .any(|one| matches!(one.fault, Fault::PowerLoss { .. }))
+    {
+        schedule.durability = Durability::Batch;
+    }
+    schedule.late_ends = *[0, 5, 25].choose(dice).expect("three of them");
 }
 
 /// Few partitions of `__transaction_state`, so that they have much to do. In some runs ids that nobody uses expire soon.
-fn settings(dice: &mut SmallRng) -> Vec<(String, String)> {
+fn settings(dice: &mut SmallRng, transforms: bool) -> Vec<(String, String)> {
     let mut settings = Vec::new();
     let mut set = |name: &str, value: i32| settings.push((name.to_owned(), value.to_string()));
     let partitions = dice.random_range(1..=3);
     set("transaction.state.log.num.partitions", partitions);
     if dice.random_ratio(1, 3) {
-        set("transactional.id.expiration.ms", 600);
+        // A new member waits a session for the one it replaces. If its id expired meanwhile, it would be replaced for ever.
+        let expiration_ms = if transforms { 3 * SESSION_MS } else { 600 };
+        set("transactional.id.expiration.ms", expiration_ms);
         let every = "transaction.remove.expired.transaction.cleanup.interval.ms";
         set(every, 200);
     }

@@ -80,7 +80,7 @@ pub const PLANTS: &[Row] = &[
     row(Plant::ReadsUnstable, "committed-readers-read-all", "T1", "transactions", 20),
     row(Plant::MissesAborted, "aborted-list-misses-last", "T1", "transactions", 20),
     row(Plant::ForgetsOpenTransactions, "open-transactions-forgotten", "T2", "transactions", 100),
-    row(Plant::AcceptsOldMarkers, "old-markers-accepted", "T4", "transactions", 300),
+    row(Plant::AcceptsOldMarkers, "old-markers-accepted", "T4", "transactions", 60),
     row(Plant::MarksUndecided, "markers-before-decision", "T3", "transactions", 300),
     row(Plant::ForgetsDecided, "decided-transactions-forgotten", "T5", "transactions", 100),
     row(Plant::KeepsEpochs, "epoch-kept-at-end", "T4", "transactions", 20),

@@ -38,6 +38,9 @@ pub struct Schedule {
     pub members: Vec<MemberPlan>,
     #[serde(default)]
     pub transactors: Vec<TransactorPlan>,
+    /// Percent of the requests that end a transaction which arrive a second time, late.
+    #[serde(default)]
+    pub late_ends: u32,
     /// In the order of their times.
     pub faults: Vec<Planned>,
 }
@@ -280,6 +283,7 @@ impl Schedule {
             readers: Vec::new(),
             members: Vec::new(),
             transactors: Vec::new(),
+            late_ends: 0,
             faults: Vec::new(),
         }
     }

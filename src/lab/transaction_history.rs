@@ -41,6 +41,8 @@ pub struct TransactionHistory {
     newest: BTreeMap<u32, u32>,
     /// Groups that transform everything in the first topic.
     pub groups: BTreeSet<u32>,
+    /// The name of that topic. It is the first of the schedule, and another one may be created before it.
+    pub source: Option<String>,
     /// `__transaction_state` may have lost records to an election that was allowed to.
     pub unclean: bool,
 }

@@ -13,7 +13,7 @@ use crate::inspect::Isolation;
 /// A batch may expand to this many bytes: far more than the lab writes.
 const EXPANSION_BYTES: usize = 16 * 1024 * 1024;
 /// Milliseconds without a sign after which a member is out of its group.
-const SESSION_MS: i32 = 1_500;
+pub(super) const SESSION_MS: i32 = 1_500;
 /// Milliseconds a transaction may keep a rebalance waiting.
 const BUSY_MS: i32 = 5_000;
 /// Records taken for one transaction, at most.

@@ -232,6 +232,7 @@ impl World {
         let transactions = &mut self.history.transactions;
         transactions.fence(plan.id, name);
         transactions.groups.extend(plan.transforms);
+        transactions.source = schedule.topics.first().map(|topic| topic.name.clone());
         Role::Transactor(Box::new(Transactor::new(schedule, plan, name, until)))
     }
 

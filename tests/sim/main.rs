@@ -35,6 +35,17 @@ fn the_first_seeds_break_nothing() {
     run(&planned.collect::<Vec<_>>());
 }
 
+#[test]
+fn transactions_survive_failing_disks_and_power_losses() {
+    let profile = PROFILES
+        .iter()
+        .find(|one| one.name == "transactions-disk")
+        .unwrap();
+    let planned = [270_000_024, 270_000_025, 270_000_035]
+        .map(|seed| (format!("seed {seed}"), lab::plan(seed, profile)));
+    run(&planned);
+}
+
 /// Runs schedules on all cores; none may end with a violation.
 fn run(schedules: &[(String, Schedule)]) {
     let next = AtomicUsize::new(0);
