@@ -230,9 +230,7 @@ impl Shard {
         version: i16,
     ) -> Result<(), Refusal> {
         let before = self.open_to(id, producer)?;
-        if partitions.is_empty()
-            || before.state == TransactionState::Ongoing && before.has(partitions)
-        {
+        if before.state == TransactionState::Ongoing && before.has(partitions) {
             return Ok(());
         }
         let grown = before.grown(caller.now, partitions, version);

@@ -284,11 +284,7 @@ impl Transaction {
                 assert!(self.partitions.is_empty(), "{self:?}");
                 assert_eq!(self.next_id, ProducerId::NONE);
             }
-            Ongoing => assert!(
-                !self.partitions.is_empty() && self.began_ms != NEVER,
-                "{self:?}"
-            ),
-            PrepareCommit | PrepareAbort => assert!(self.began_ms != NEVER, "{self:?}"),
+            Ongoing | PrepareCommit | PrepareAbort => assert!(self.began_ms != NEVER, "{self:?}"),
         }
     }
 }

@@ -368,6 +368,10 @@ fn of_field(dice: &mut SmallRng, theme: &Theme, api: &Definition, field: &Field)
     if let Some((_, usual, strange)) = values(theme, field) {
         let text = if odd { strange } else { usual }.choose(dice);
         let value = notation::parse(text.expect("there are some")).expect("it is written here");
+        // Null is usual for one API's `rack_id`, and ends the connection for another's.
+        if value.is_null() && field.nullable.is_none() && !odd {
+            return protocol::default(field);
+        }
         let value = without_unknown(api, field, value);
         return match field.array && !value.is_array() && !value.is_null() {
             true => json!([value]),

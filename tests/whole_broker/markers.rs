@@ -241,11 +241,12 @@ fn what_does_not_belong_is_refused() {
         ..marker(7, 1, true)
     };
     assert_eq!(mark(&mut rig, elsewhere), 3);
+    rig.create("two", 2, &[]);
     let two = ProduceRequest {
         topic_data: [7, 8]
             .map(|producer| {
                 let records = transactional(&rig, producer, 5, 0, &["two"]);
-                produce_request("t", 0, Some(records), -1)
+                produce_request("two", 0, Some(records), -1)
                     .topic_data
                     .remove(0)
             })

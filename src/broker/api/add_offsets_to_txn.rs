@@ -24,7 +24,6 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     let (id, group) = (&request.transactional_id, &request.group_id);
     let topic = broker.node.image.topic_named(GROUPS.name);
     let added = match topic.map(|topic| topic.partitions.len()) {
-        _ if group.is_empty() => Some((Err(ErrorCode::InvalidGroupId), vec![])),
         None if asked.patience.get().is_some() => None,
         None => Some((Err(ErrorCode::CoordinatorNotAvailable), vec![])),
         Some(count) => {

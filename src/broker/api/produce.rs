@@ -105,7 +105,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     // Lets go of the frame, so that records nobody else holds are changed in place instead of copied.
     *reader = Reader::new(Bytes::new());
     drop_repeats(&mut request.topic_data);
-    let transaction = transaction_of(&request, asked.version);
+    let transaction = transaction_of(broker, &request, asked.version);
     let sent = Sent {
         request,
         frame_bytes,

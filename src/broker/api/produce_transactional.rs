@@ -31,17 +31,24 @@ pub(in crate::broker) struct JoinWait {
 /// # Errors
 /// The whole request is refused.
 pub(super) fn transaction_of(
+    broker: &Broker,
     request: &ProduceRequest,
     version: i16,
 ) -> Result<Option<Transactional>, ErrorCode> {
     let mut found: Option<(ProducerId, ProducerEpoch)> = None;
-    for partition in request.topic_data.iter().flat_map(|t| &t.partition_data) {
+    let topics = request.topic_data.iter();
+    for (topic, partition) in topics.flat_map(|t| t.partition_data.iter().map(move |p| (t, p))) {
         let Some(header) = transactional(partition.records.as_deref()) else {
             continue;
         };
         // Only a transactional id could allow it.
         if request.transactional_id.is_none() {
             return Err(ErrorCode::TransactionalIdAuthorizationFailed);
+        }
+        // A partition that does not exist gets its own error, whoever writes to it.
+        let id = broker.produced_topic(version, topic);
+        if !id.is_ok_and(|id| broker.replicas.partition((id, partition.index)).is_some()) {
+            continue;
         }
         let producer = (header.producer_id, header.producer_epoch);
         if header.has_producer() && *found.get_or_insert(producer) != producer {
