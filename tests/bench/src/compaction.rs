@@ -1,5 +1,5 @@
 //! A topic of which only the last value of each key matters: produce speed, disk use and memory while it is compacted,
-//! beside Apache Kafka. At the end every key must have its last value.
+//! beside Apache Kafka. At the end every key must have its last value, also if klar was killed on the way.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
@@ -26,7 +26,11 @@ const VALUE_BYTES: usize = 100;
 /// What both need so that there is something to clean before the end, and somebody who looks for it.
 const TOPIC_SETTINGS: &[(&str, &str)] =
     &[("segment.bytes", "16777216"), ("cleanup.policy", "compact")];
-const BACKOFF: (&str, &str) = ("log.cleaner.backoff.ms", "1000");
+const BACKOFF_MS: &str = "1000";
+/// A klar that lives for a second has to begin cleaning sooner.
+const BACKOFF_UNDER_KILLS_MS: &str = "50";
+/// Records between two chances of a kill.
+const KILL_STEP: u64 = 1_000;
 /// How often disk and memory are looked at.
 const LOOK: Duration = Duration::from_millis(200);
 /// A log is clean once its size has stayed the same for so long.
@@ -72,7 +76,58 @@ pub fn updates(bench: &Bench) -> Measured {
     Ok(())
 }
 
-fn measure(bench: &Bench, bootstrap: &str, dir: &Path, pids: &[u32]) -> Result<Taken, String> {
+/// The same updates while klar's process gets SIGKILL once in each pass over the keys: as soon as its cleaner writes a
+/// segment, or else at the end of the pass.
+pub fn under_kills(bench: &Bench) -> Measured {
+    let dir = bench.dir.join("server");
+    let mut server = Server::start_fresh(KLAR, &dir).map_err(text)?;
+    let bootstrap = server.bootstrap.clone();
+    make_topic(&bootstrap, BACKOFF_UNDER_KILLS_MS)?;
+    let keys = (bench.updates / TIMES).max(1);
+    let (mut kills, mut while_cleaning) = (0, 0);
+    write(&bootstrap, keys, |written| {
+        let pass_ends = written == (kills + 1) * keys;
+        let due = written > kills * keys && written.is_multiple_of(KILL_STEP);
+        let cleans = due && is_cleaning(&dir);
+        if cleans || pass_ends {
+            server.kill_and_restart().map_err(text)?;
+            kills += 1;
+            while_cleaning += u64::from(cleans);
+        }
+        Ok(())
+    })?;
+    let megabytes = settled(|| disk_use(&dir)) / 1_000_000;
+    let left = check(&bootstrap, keys)?;
+    server.discard();
+    println!(
+        "compacted under {kills} kills, {while_cleaning} of them while cleaning: all {keys} keys have their last value; \
+         {left} of {} records are left in {megabytes} MB, each at its offset",
+        keys * TIMES
+    );
+    Ok(())
+}
+
+/// Whether klar's cleaner is writing: it does so in a directory inside the partition's.
+fn is_cleaning(dir: &Path) -> bool {
+    let logs = (0..PARTITIONS).map(|index| dir.join(format!("broker-1/{TOPIC}-{index}")));
+    let mut entries = logs.flat_map(fs::read_dir).flatten().flatten();
+    entries.any(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()))
+}
+
+/// Waits until the cleaner has finished, and returns the disk use then.
+fn settled(look: impl Fn() -> u64) -> u64 {
+    let mut last = (look(), Instant::now());
+    while last.1.elapsed() < SETTLED {
+        std::thread::sleep(LOOK);
+        let now = look();
+        if now != last.0 {
+            last = (now, Instant::now());
+        }
+    }
+    last.0
+}
+
+fn make_topic(bootstrap: &str, backoff_ms: &str) -> Measured {
     let mut connection = Connection::open(bootstrap).map_err(text)?;
     connection
         .create_topic(TOPIC, PARTITIONS, 1)
@@ -81,8 +136,12 @@ fn measure(bench: &Bench, bootstrap: &str, dir: &Path, pids: &[u32]) -> Result<T
         connection.set_for_topic(TOPIC, name, value).map_err(text)?;
     }
     connection
-        .set_for_all_brokers(BACKOFF.0, BACKOFF.1)
-        .map_err(text)?;
+        .set_for_all_brokers("log.cleaner.backoff.ms", backoff_ms)
+        .map_err(text)
+}
+
+fn measure(bench: &Bench, bootstrap: &str, dir: &Path, pids: &[u32]) -> Result<Taken, String> {
+    make_topic(bootstrap, BACKOFF_MS)?;
     let keys = (bench.updates / TIMES).max(1);
     let over = AtomicBool::new(false);
     let (most_disk, most_memory) = (AtomicU64::new(0), AtomicU64::new(0));
@@ -100,25 +159,18 @@ fn measure(bench: &Bench, bootstrap: &str, dir: &Path, pids: &[u32]) -> Result<T
                 std::thread::sleep(LOOK);
             }
         });
-        let taken = write(bootstrap, keys);
+        let taken = write(bootstrap, keys, |_| Ok(()));
         over.store(true, Ordering::Relaxed);
         taken
     })?;
-    let mut last = (look(), Instant::now());
-    while last.1.elapsed() < SETTLED {
-        std::thread::sleep(LOOK);
-        let now = look();
-        if now != last.0 {
-            last = (now, Instant::now());
-        }
-    }
+    let disk = settled(look);
     check(bootstrap, keys)?;
     let megabytes = |bytes: u64| bytes as f64 / 1e6;
     let written = keys * TIMES * (VALUE_BYTES as u64 + 8);
     Ok(Taken {
         megabytes_per_second: megabytes(written) / taken.as_secs_f64(),
         most_disk: megabytes(most_disk.into_inner()),
-        disk: megabytes(last.0),
+        disk: megabytes(disk),
         most_memory: megabytes(most_memory.into_inner()),
     })
 }
@@ -147,11 +199,19 @@ fn key_of(number: u64, keys: u64) -> u64 {
     (number % keys * STEP + number / keys) % keys
 }
 
-/// Writes every key as often as it is due. A value begins with the number of its write.
-fn write(bootstrap: &str, keys: u64) -> Result<Duration, String> {
+/// Writes every key as often as it is due. A value begins with the number of its write. `after_each` gets the number of
+/// records sent so far.
+fn write(
+    bootstrap: &str,
+    keys: u64,
+    mut after_each: impl FnMut(u64) -> Measured,
+) -> Result<Duration, String> {
     let client = Client::producer(&[
         ("bootstrap.servers", bootstrap),
         ("enable.idempotence", "true"),
+        ("reconnect.backoff.max.ms", "200"),
+        // Lost connections are no news under kills.
+        ("log_level", "2"),
     ])?;
     let topic = client.topic(TOPIC);
     let mut value = payload(VALUE_BYTES);
@@ -168,14 +228,27 @@ fn write(bootstrap: &str, keys: u64) -> Result<Duration, String> {
             &value,
             ptr::null_mut(),
         )?;
+        after_each(number + 1)?;
     }
     wait_acked(&client, keys * TIMES)?;
     unsafe { c::rd_kafka_topic_destroy(topic) };
     Ok(begun.elapsed())
 }
 
-/// Reads the whole topic: the last value of each key must be its last write.
-fn check(bootstrap: &str, keys: u64) -> Measured {
+/// The writes of each partition, by offset.
+fn writes_by_offset(keys: u64) -> Vec<Vec<u64>> {
+    let mut writes = vec![Vec::new(); PARTITIONS as usize];
+    for number in 0..keys * TIMES {
+        writes[(key_of(number, keys) % PARTITIONS as u64) as usize].push(number);
+    }
+    writes
+}
+
+/// Reads the whole topic, and returns how many records it has. The last value of each key must be its last write. Each
+/// record must be the write of its offset, which shows that no write before it was lost or stored twice.
+fn check(bootstrap: &str, keys: u64) -> Result<u64, String> {
+    let (writes, filler) = (writes_by_offset(keys), payload(VALUE_BYTES));
+    let (mut records, mut misplaced) = (0, 0);
     let client = Client::consumer(&[
         ("bootstrap.servers", bootstrap),
         ("group.id", "not-used"),
@@ -205,6 +278,11 @@ fn check(bootstrap: &str, keys: u64) -> Measured {
                 let [key, number] = [found.key, found.payload]
                     .map(|at| unsafe { u64::from_be_bytes(at.cast::<[u8; 8]>().read_unaligned()) });
                 last[key as usize] = Some(number);
+                let value: &[u8] =
+                    unsafe { std::slice::from_raw_parts(found.payload.cast(), found.len) };
+                let due = writes[found.partition as usize].get(found.offset as usize);
+                misplaced += u64::from(due != Some(&number) || value[8..] != filler[8..]);
+                records += 1;
             }
             c::rd_kafka_resp_err_t::RD_KAFKA_RESP_ERR__PARTITION_EOF => ended += 1,
             _ => {}
@@ -221,7 +299,10 @@ fn check(bootstrap: &str, keys: u64) -> Measured {
     let writes = keys * (TIMES - 1)..keys * TIMES;
     let wrong = writes.filter(|number| last[key_of(*number, keys) as usize] != Some(*number));
     match wrong.count() {
-        0 => Ok(()),
+        0 if misplaced == 0 => Ok(records),
+        0 => Err(format!(
+            "{misplaced} records are not the write of their offset"
+        )),
         wrong => Err(format!(
             "{wrong} of {keys} keys do not have their last value"
         )),

@@ -97,6 +97,7 @@ const MEASURES: &[(&str, fn(&Bench) -> Measured)] = &[
     ("group rebalance", groups::rebalance),
     ("transactions", transactions::commits),
     ("compaction", compaction::updates),
+    ("compaction under kills", compaction::under_kills),
 ];
 
 /// Takes each measure whose name contains one of `only` (all when empty); answers how many failed.

@@ -54,6 +54,20 @@ pub struct Server {
 impl Server {
     /// Starts it on `dir`, which may hold what an earlier one left.
     pub fn start(shape: Shape, dir: &Path) -> io::Result<Server> {
+        Server::start_at(shape, dir, "0")
+    }
+
+    /// SIGKILL, then a new klar on the same directory and port.
+    pub fn kill_and_restart(&mut self) -> io::Result<()> {
+        self.child.kill()?;
+        self.child.wait()?;
+        let first = self.bootstrap.split(',').next().unwrap_or_default();
+        let port = first.rsplit(':').next().unwrap_or_default();
+        *self = Server::start_at(self.shape, &self.dir, port)?;
+        Ok(())
+    }
+
+    fn start_at(shape: Shape, dir: &Path, port: &str) -> io::Result<Server> {
         fs::create_dir_all(dir)?;
         let begun = Instant::now();
         let kind = shape.kind;
@@ -64,7 +78,7 @@ impl Server {
                     .ok_or_else(|| io::Error::other("KLAR_BIN is not set"))?;
                 let mut command = Command::new(klar);
                 command
-                    .args(["serve", "--port", "0", "--brokers", &brokers, "--data-dir"])
+                    .args(["serve", "--port", port, "--brokers", &brokers, "--data-dir"])
                     .arg(dir);
                 let partitions = format!("num.partitions={}", sink::partitions(shape.brokers));
                 command.args(["--set", &partitions]);
