@@ -37,8 +37,6 @@ const SETTINGS: &[&str] = &[
     // These programs keep a machine busy, and a broker that waits for its turn is not dead.
     "broker.heartbeat.interval.ms=500",
     "broker.session.timeout.ms=3000",
-    "controller.quorum.election.timeout.ms=1500",
-    "controller.quorum.fetch.timeout.ms=2000",
 ];
 
 macro_rules! programs {
