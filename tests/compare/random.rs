@@ -3,6 +3,7 @@
 //! The world is small, so that requests meet: two topics, two groups, two clients. Most values are legal, some odd,
 //! a few wrong. What would change the cluster for every later sequence is only asked for, never done.
 
+use std::collections::BTreeSet;
 use std::time::Instant;
 
 use rand::rngs::SmallRng;
@@ -341,11 +342,12 @@ pub fn sequence(seed: u64) -> Sequence {
         let highest = api.api.as_ref().expect("an API").advertised_to;
         let of_clients = OF_CLIENTS.iter().find(|(limited, _)| limited == name);
         let highest = of_clients.map_or(highest, |(_, last)| *last);
-        let request = Request {
+        let mut request = Request {
             api,
             version: dice.random_range(api.versions.from..=highest),
             body: of_struct(&mut dice, theme, api, protocol::root(api)),
         };
+        keep_one_batch_per_partition(&mut request.body);
         steps.push(Step {
             client: ["a", "b"].choose(&mut dice).expect("two").to_string(),
             act: Act::Ask(request),
@@ -354,6 +356,18 @@ pub fn sequence(seed: u64) -> Sequence {
     Sequence {
         name: format!("seed {seed}"),
         steps,
+    }
+}
+
+/// Of two batches for one partition, Apache Kafka may store one and answer with the other's error (`docs/differences.md`).
+/// A line of that page for it would excuse every batch that klar accepts by mistake.
+fn keep_one_batch_per_partition(body: &mut Value) {
+    let mut named = BTreeSet::new();
+    let topics = body.get_mut("topic_data").and_then(Value::as_array_mut);
+    for topic in topics.into_iter().flatten() {
+        if let Some(partitions) = topic["partition_data"].as_array_mut() {
+            partitions.retain(|partition| named.insert(partition["index"].as_i64()));
+        }
     }
 }
 
