@@ -29,8 +29,6 @@ const OTHER_DEFAULTS: &[&str] = &[
     "broker.heartbeat.interval.ms",
     "broker.session.timeout.ms",
     "controller.quorum.election.backoff.max.ms",
-    "controller.quorum.election.timeout.ms",
-    "controller.quorum.fetch.timeout.ms",
     "controller.quorum.request.timeout.ms",
     "group.initial.rebalance.delay.ms",
     "max.connections",
