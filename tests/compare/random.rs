@@ -92,7 +92,7 @@ const VALUES_OF_TRANSACTIONS: &[Values] = &[
     ("acks", &["-1", "1"], &["1"]),
     ("committed", &["true", "false"], &["true"]),
     ("transaction_result", &["true", "false"], &["true"]),
-    ("coordinator_epoch", &["0"], &["-1", "1"]),
+    ("coordinator_epoch", &["0"], &["-1"]),
     ("generation_id", &["-1"], &["1"]),
     ("generation_id_or_member_epoch", &["-1"], &["1"]),
     ("member_id", &["\"\""], &["m1"]),
@@ -348,6 +348,7 @@ pub fn sequence(seed: u64) -> Sequence {
             body: of_struct(&mut dice, theme, api, protocol::root(api)),
         };
         keep_one_batch_per_partition(&mut request.body);
+        fence_no_coordinator(&mut request.body);
         steps.push(Step {
             client: ["a", "b"].choose(&mut dice).expect("two").to_string(),
             act: Act::Ask(request),
@@ -368,6 +369,15 @@ fn keep_one_batch_per_partition(body: &mut Value) {
         if let Some(partitions) = topic["partition_data"].as_array_mut() {
             partitions.retain(|partition| named.insert(partition["index"].as_i64()));
         }
+    }
+}
+
+/// A marker of a later epoch has the coordinator's own marker refused. Its transaction may then never end in Apache Kafka,
+/// and every later sequence would find it.
+fn fence_no_coordinator(body: &mut Value) {
+    let markers = body.get_mut("markers").and_then(Value::as_array_mut);
+    for marker in markers.into_iter().flatten() {
+        marker["producer_epoch"] = json!(0);
     }
 }
 
