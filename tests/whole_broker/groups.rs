@@ -676,3 +676,18 @@ fn a_damaged_partition_holds_up_its_own_groups_only() {
     let listed = rig.list(client).unwrap();
     assert_eq!(listed.len(), 2, "{listed:?}");
 }
+
+#[test]
+fn commits_and_replication_count_neither_as_produced_nor_as_consumed() {
+    let (mut cluster, coordinator) = Cluster::with_group();
+    let client = cluster.connect(coordinator);
+    assert_eq!(cluster.commit(client, &commit_request(1, "", -1)), 0);
+    let leader = cluster.leader(coordinator, "orders").unwrap();
+    assert_eq!(cluster.produce(leader, "orders", &["a", "b"]), (0, 0));
+    assert_eq!(cluster.fetch(leader, "orders").1, 2);
+    let mut totals = klar::inspect::Totals::default();
+    for id in 1..=3 {
+        totals.add(cluster.picture(BrokerId(id)).totals);
+    }
+    assert_eq!((totals.records_in, totals.records_out), (2, 2));
+}

@@ -395,7 +395,10 @@ impl Broker {
             self.replicas.flushes.note_dirty(asked.now, key);
         } else if !appended.duplicate {
             let count = u64::try_from(header.record_count).unwrap_or(0);
-            self.on_produced(asked.now, key, count, bytes);
+            self.totals.records_in += count;
+            self.totals.bytes_in += bytes as u64;
+            self.replicas
+                .on_appended(&mut self.node, asked.now, key, count, bytes);
         }
         Ok(Stored {
             base_offset: appended.base.0,
@@ -405,20 +408,6 @@ impl Broker {
             next: appended.last + 1,
             unsynced,
         })
-    }
-
-    /// A partition's log grew by what a producer sent.
-    pub(in crate::broker) fn on_produced(
-        &mut self,
-        now: Time,
-        key: PartitionKey,
-        records: u64,
-        bytes: usize,
-    ) {
-        self.totals.records_in += records;
-        self.totals.bytes_in += bytes as u64;
-        self.replicas
-            .on_appended(&mut self.node, now, key, records, bytes);
     }
 
     /// Says who leads where a client asked the wrong broker (KIP-951).

@@ -168,7 +168,8 @@ impl Broker {
             }
         };
         // No client's record.
-        self.on_produced(now, key, 0, MARKER_BYTES);
+        self.replicas
+            .on_appended(&mut self.node, now, key, 0, MARKER_BYTES);
         self.joining.on_marker(key, marker);
         if name == OFFSETS_TOPIC {
             self.on_marker(key, marker.producer, marker.end.committed);

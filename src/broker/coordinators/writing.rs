@@ -86,9 +86,8 @@ impl Broker {
         let appended = log.append(&mut *self.node.disk, now, batch, epoch);
         self.replicas.take_log_notes(&mut self.node, now, key);
         let appended = appended.map_err(|error| error.to_string())?;
-        self.on_produced(now, key, count as u64, bytes);
-        // No client produced them.
-        self.totals.records_in -= count as u64;
+        self.replicas
+            .on_appended(&mut self.node, now, key, count as u64, bytes);
         Ok(appended.last + 1)
     }
 }
