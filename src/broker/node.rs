@@ -9,10 +9,9 @@ use bytes::Bytes;
 use rand::rngs::SmallRng;
 
 use super::BrokerConfig;
-use super::control::Forward;
 use super::effect::Effect;
 use super::itself::{Itself, lane_of};
-use super::peers::{Peers, Purpose};
+use super::peers::{Forward, Peers, Purpose};
 use crate::ids::{BrokerEpoch, BrokerId, ConnectionId, PartitionIndex, Time, TopicId};
 use crate::inspect::EventKind;
 use crate::metadata::{BrokerSettings, Image};

@@ -9,13 +9,14 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::Broker;
-use super::control::Forward;
+use super::dispatch::Asked;
 use super::effect::{Effect, PeerLane};
 use super::replicas::partition::PartitionKey;
 use crate::ids::{BrokerId, ConnectionId, Time};
 use crate::quorum::QuorumLane;
 use crate::replica::Attempt;
 use crate::txn::Marker;
+use crate::wire::request::RequestHeader;
 use crate::wire::{ApiKey, Reader, response};
 
 /// Milliseconds a request to the controller may take. On a busy disk it is slow without being dead, and to hang up on it
@@ -51,6 +52,19 @@ pub(super) enum Purpose {
     Join(Vec<ConnectionId>),
     /// A request that was passed on.
     Forward(Box<Forward>),
+}
+
+/// A request that waits for its turn to be passed on.
+#[derive(Debug)]
+pub(super) struct Forward {
+    pub header: RequestHeader,
+    pub body: Bytes,
+    /// Who sent it; `None` if this broker itself asks for a topic.
+    pub origin: Option<Box<Asked>>,
+    /// It was passed on before, and goes to the next controller no earlier than this.
+    pub again: Option<Time>,
+    /// Given up at this moment.
+    pub until: Time,
 }
 
 impl Purpose {

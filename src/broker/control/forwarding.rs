@@ -8,14 +8,13 @@
 use bytes::Bytes;
 
 use super::Control;
-use super::Forward;
 use crate::broker::Broker;
 use crate::broker::connections::FORWARDED;
 use crate::broker::dispatch::{Answer, Answered, Asked};
 use crate::broker::effect::PeerLane;
 use crate::broker::node::Node;
 use crate::broker::parked::Waiting;
-use crate::broker::peers::{Purpose, Told};
+use crate::broker::peers::{Forward, Purpose, Told};
 use crate::ids::{BrokerId, ConnectionId, Time};
 use crate::metadata::decide::NewTopic;
 use crate::wire::messages::allocate_producer_ids::{

@@ -19,19 +19,17 @@ mod telling;
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 
-use bytes::Bytes;
 use rand::Rng as _;
 use rand::rngs::SmallRng;
 
 use super::BrokerConfig;
-use super::dispatch::Asked;
 use super::node::Node;
+use super::peers::Forward;
 use crate::ids::{BrokerEpoch, BrokerId, ConnectionId, IncarnationId, Offset, Time};
 use crate::inspect::Durability;
 use crate::metadata::decide::{Facts, Sessions};
 use crate::metadata::{BrokerSettings, Image, Record};
 use crate::quorum::{ElectionState, Quorum, QuorumConfig, SnapshotId};
-use crate::wire::request::RequestHeader;
 use metadata_log::MetadataLog;
 use snapshots::{Pace, Pieces};
 
@@ -138,19 +136,6 @@ pub(super) struct Registration {
     pub is_known: bool,
     /// Somebody unregistered this run of the broker: it stays out of the cluster until it is started again.
     pub is_out: bool,
-}
-
-/// A request that waits for its turn to be passed on.
-#[derive(Debug)]
-pub(super) struct Forward {
-    pub header: RequestHeader,
-    pub body: Bytes,
-    /// Who sent it; `None` if this broker itself asks for a topic.
-    pub origin: Option<Box<Asked>>,
-    /// It was passed on before, and goes to the next controller no earlier than this.
-    pub again: Option<Time>,
-    /// Given up at this moment.
-    pub until: Time,
 }
 
 impl Known {
