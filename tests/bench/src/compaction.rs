@@ -29,6 +29,8 @@ const TOPIC_SETTINGS: &[(&str, &str)] =
 const BACKOFF_MS: &str = "1000";
 /// A klar that lives for a second has to begin cleaning sooner.
 const BACKOFF_UNDER_KILLS_MS: &str = "50";
+/// How long a kill waits for the cleaner.
+const CLEANS_WITHIN: Duration = Duration::from_secs(2);
 /// Records between two chances of a kill.
 const KILL_STEP: u64 = 1_000;
 /// How often disk and memory are looked at.
@@ -77,7 +79,7 @@ pub fn updates(bench: &Bench) -> Measured {
 }
 
 /// The same updates while klar's process gets SIGKILL once in each pass over the keys: as soon as its cleaner writes a
-/// segment, or else at the end of the pass.
+/// segment. At the end of a pass the writer waits a moment for that.
 pub fn under_kills(bench: &Bench) -> Measured {
     let dir = bench.dir.join("server");
     let mut server = Server::start_fresh(KLAR, &dir).map_err(text)?;
@@ -88,7 +90,7 @@ pub fn under_kills(bench: &Bench) -> Measured {
     write(&bootstrap, keys, |written| {
         let pass_ends = written == (kills + 1) * keys;
         let due = written > kills * keys && written.is_multiple_of(KILL_STEP);
-        let cleans = due && is_cleaning(&dir);
+        let cleans = due && is_cleaning(&dir) || pass_ends && begins_cleaning(&dir);
         if cleans || pass_ends {
             server.kill_and_restart().map_err(text)?;
             kills += 1;
@@ -105,6 +107,17 @@ pub fn under_kills(bench: &Bench) -> Measured {
         keys * TIMES
     );
     Ok(())
+}
+
+fn begins_cleaning(dir: &Path) -> bool {
+    let begun = Instant::now();
+    while begun.elapsed() < CLEANS_WITHIN {
+        if is_cleaning(dir) {
+            return true;
+        }
+        std::thread::sleep(Duration::from_millis(2));
+    }
+    false
 }
 
 /// Whether klar's cleaner is writing: it does so in a directory inside the partition's.
@@ -299,6 +312,7 @@ fn check(bootstrap: &str, keys: u64) -> Result<u64, String> {
     let writes = keys * (TIMES - 1)..keys * TIMES;
     let wrong = writes.filter(|number| last[key_of(*number, keys) as usize] != Some(*number));
     match wrong.count() {
+        0 if records == keys * TIMES => Err("nothing was compacted".to_owned()),
         0 if misplaced == 0 => Ok(records),
         0 => Err(format!(
             "{misplaced} records are not the write of their offset"
