@@ -14,6 +14,7 @@ use super::ask;
 use super::cluster::Cluster;
 use super::groups::{commit_request, fetch_offsets, find};
 use super::rig::{Rig, fetch_request, produce_request};
+use super::settings::{BROKER, set};
 
 /// Segments of a few records, and no reason to wait.
 const COMPACTED: &[(&str, &str)] = &[
@@ -344,4 +345,19 @@ fn a_replica_that_was_away_fetches_what_the_others_have_compacted() {
         topic.partitions[0].isr.contains(&away)
     });
     assert_eq!(cluster.topic(away).partitions[0].log_end.0, 60);
+}
+
+#[test]
+fn a_lowered_backoff_counts_at_once_and_after_a_restart() {
+    for restarts in [false, true] {
+        let mut rig = Rig::with(Durability::Os, &[]);
+        rig.create("t", 1, COMPACTED);
+        assert_eq!(set(&mut rig, BROKER, "", "log.cleaner.backoff.ms", "50"), 0);
+        if restarts {
+            rig = rig.restart(true);
+        }
+        write(&mut rig, "t", 100);
+        rig.pass_ms(3_000);
+        assert!(runs(&rig, "t") > 0, "restarts: {restarts}");
+    }
 }

@@ -14,7 +14,7 @@ use klar::wire::messages::incremental_alter_configs::{
 use crate::rig::{Rig, ask};
 
 const TOPIC: i8 = 2;
-const BROKER: i8 = 4;
+pub const BROKER: i8 = 4;
 const CLIENT_METRICS: i8 = 16;
 const GROUP: i8 = 32;
 
@@ -97,7 +97,7 @@ fn change(rig: &mut Rig, kind: i8, of: &str, op: i8, name: &str, value: &str) ->
     (answer.error_code, answer.error_message.unwrap_or_default())
 }
 
-fn set(rig: &mut Rig, kind: i8, of: &str, name: &str, value: &str) -> i16 {
+pub fn set(rig: &mut Rig, kind: i8, of: &str, name: &str, value: &str) -> i16 {
     change(rig, kind, of, SET, name, value).0
 }
 

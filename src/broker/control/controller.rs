@@ -564,6 +564,7 @@ impl Broker {
         for resource in &todo.settings {
             self.replicas.apply_settings(&self.node, now, resource);
         }
+        self.replicas.apply_cleaner_backoff(&self.node, now);
         if todo.brokers {
             self.replicas.tell_leaders_of_brokers(&self.node, now);
             self.after_registrations(now);

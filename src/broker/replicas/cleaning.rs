@@ -169,6 +169,12 @@ impl Replicas {
         self.sync_unsettled(now);
     }
 
+    /// Cuts the cleaner's pause short if metadata has lowered `log.cleaner.backoff.ms`.
+    pub fn apply_cleaner_backoff(&mut self, node: &Node, now: Time) {
+        let latest = now.plus_ms(node.number("log.cleaner.backoff.ms").max(1));
+        self.cleaner.due = self.cleaner.due.min(latest);
+    }
+
     /// Has compacted logs synced that a crash has left unsynced: nobody else does before the next record comes, and what is
     /// not synced is not compacted.
     fn sync_unsettled(&mut self, now: Time) {
