@@ -39,6 +39,14 @@ pub fn capitalized(text: &str) -> String {
     first.chain(letters).collect()
 }
 
+/// A message without its hints for the command line, such as ` (--append)`.
+pub fn without_options(text: &str) -> String {
+    let mut parts = text.split(" (--");
+    let first = parts.next().into_iter();
+    let rest = parts.map(|part| part.split_once(')').map_or(part, |(_, after)| after));
+    first.chain(rest).collect()
+}
+
 /// A bootstrap string as short as it stays clear: `127.0.0.1:9092,9093` where all hosts are the same.
 pub fn bootstrap(addresses: &str) -> String {
     let mut shown = String::new();

@@ -159,7 +159,12 @@ fn copy(options: &Options, arguments: &CopyArguments) -> Result<ExitCode, CtlErr
     copying.confirm();
     let ended = follow(&copying, arguments.json, &interrupted, CopyState::has_ended)?;
     let CopyState::Complete(report) = &*ended else {
-        eprintln!("klar: the copy is stopped. The same command resumes it.");
+        let without = if arguments.start_over {
+            " without --start-over"
+        } else {
+            ""
+        };
+        eprintln!("klar: the copy is stopped. The same command{without} resumes it.");
         return Ok(ExitCode::from(INTERRUPTED));
     };
     if !arguments.json {

@@ -3,6 +3,8 @@
 //! Rules fail closed: if a field could be hidden in something that cannot be read, the record is refused. Errors never quote
 //! a record. Untouched JSON keeps its order and its digits.
 
+use std::collections::BTreeSet;
+
 use ring::hmac;
 
 use super::{FileRecord, json};
@@ -97,20 +99,23 @@ impl Rule {
             let text = str::from_utf8(bytes).ok();
             let text = text.filter(|text| json::check(text, 1).is_ok());
             let text = text.ok_or("needs JSON, and this is not JSON")?;
-            let changed = self.on_json(text.trim(), path, 0)?;
+            let changed = self.on_json(text.trim(), &Paths::from([(path, true)]), 0)?;
             *bytes = changed.unwrap_or_default().into_bytes();
         }
         Ok(())
     }
 
-    /// The JSON with the field at `path` changed; `None` if it is dropped itself.
+    /// The JSON with the fields at `paths` changed, each once; `None` if it is dropped itself.
     fn on_json(
         &mut self,
         text: &str,
-        path: &str,
+        paths: &Paths<'_>,
         depth: usize,
     ) -> Result<Option<String>, &'static str> {
-        if path.is_empty() {
+        if paths.is_empty() {
+            return Ok(Some(text.to_owned()));
+        }
+        if paths.iter().any(|(path, _)| path.is_empty()) {
             return Ok(self.on_field(text));
         }
         if depth > MAX_DEPTH {
@@ -120,23 +125,22 @@ impl Rule {
         match text.as_bytes().first() {
             Some(b'{') => {
                 for (name, value) in json::members(text) {
-                    let value = match below(path, &name) {
-                        Some(rest) => self.on_json(value, rest, depth + 1)?,
-                        None => Some(value.to_owned()),
-                    };
+                    let value = self.on_json(value, &in_member(paths, &name), depth + 1)?;
                     kept.extend(value.map(|value| format!("{}:{value}", json::quoted(&name))));
                 }
                 Ok(Some(format!("{{{}}}", kept.join(","))))
             }
             Some(b'[') => {
-                let path = below(path, "*").unwrap_or(path);
+                let paths = in_elements(paths);
                 for element in json::parts(text) {
-                    kept.extend(self.on_json(element, path, depth + 1)?);
+                    kept.extend(self.on_json(element, &paths, depth + 1)?);
                 }
                 Ok(Some(format!("[{}]", kept.join(","))))
             }
             // It may be JSON in a string, or the field's content in an older schema.
-            Some(b'"') => Err("meets text where its path expects an object"),
+            Some(b'"') if paths.iter().any(|path| path.1) || json::text_of(text).contains('{') => {
+                Err("meets text where its path expects an object")
+            }
             _ => Ok(Some(text.to_owned())),
         }
     }
@@ -169,11 +173,32 @@ impl Rule {
     }
 }
 
+/// What remains of a path in each way to read its `*`, and whether that reading refuses plain text.
+type Paths<'a> = BTreeSet<(&'a str, bool)>;
+
+/// A `*` stands for a whole name with dots, or for one part of it.
+fn in_member<'a>(paths: &Paths<'a>, name: &str) -> Paths<'a> {
+    let mut rests = Paths::new();
+    for &(path, is_strict) in paths {
+        let readings = [path.strip_prefix("*."), below(path, name)];
+        rests.extend(readings.into_iter().flatten().map(|rest| (rest, is_strict)));
+    }
+    rests
+}
+
+/// A `*` stands for the elements, or for their members. The second reading passes every text member, so it is not strict.
+fn in_elements<'a>(paths: &Paths<'a>) -> Paths<'a> {
+    let mut rests = Paths::new();
+    for &(path, is_strict) in paths {
+        let rest = below(path, "*");
+        rests.insert((path, is_strict && rest.is_none()));
+        rests.extend(rest.map(|rest| (rest, is_strict)));
+    }
+    rests
+}
+
 /// The rest of `path` below the member `name`, if the path leads there. A name with dots counts as nested members.
 fn below<'a>(mut path: &'a str, name: &str) -> Option<&'a str> {
-    if let Some(rest) = path.strip_prefix("*.") {
-        return Some(rest);
-    }
     for part in name.split('.') {
         let (step, rest) = path.split_once('.').unwrap_or((path, ""));
         if !(step.is_empty() || step == "*" || step.eq_ignore_ascii_case(part)) {
@@ -207,6 +232,9 @@ mod tests {
             ("value.a.b", r#"{"a.b":1,"a":null}"#, r#"{"a":null}"#),
             ("value.a.b", r#"{"a":[[{"b":1}]]}"#, r#"{"a":[[{}]]}"#),
             ("value.a.*.b", r#"{"a":[{"b":1}]}"#, r#"{"a":[{}]}"#),
+            ("value.*.b", r#"[{"x":{"b":1}}]"#, r#"[{"x":{}}]"#),
+            ("value.*.b", r#"[{"b":1,"c":"d"}]"#, r#"[{"c":"d"}]"#),
+            ("value.*.b", r#"{"x.b":1}"#, "{}"),
             ("value.*.b", r#"{"x.y":{"b":1}}"#, r#"{"x.y":{}}"#),
         ] {
             assert_eq!(changed(field, FieldChange::Drop, value).unwrap(), expected);

@@ -151,6 +151,8 @@ pub struct CopyForecast {
     pub groups: Vec<GroupForecast>,
     /// The records already copied, if this resumes an unfinished copy.
     pub resumes_after: Option<u64>,
+    /// An unfinished copy with another plan has written to one of the topics.
+    pub meets_unfinished: bool,
     /// Why the copy cannot begin, a sentence or two each.
     pub obstacles: Vec<String>,
 }

@@ -33,6 +33,7 @@ mod transfers;
 pub use command::*;
 pub use consumers::*;
 pub use contents::*;
+#[doc(hidden)]
 pub use copying::*;
 pub use doctor::*;
 pub use escape::{is_hidden, one_line, plain_json, plain_text, shell_word};

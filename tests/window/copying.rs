@@ -129,7 +129,7 @@ impl Desk {
         self.state().copies.begin(CopyLine {
             order,
             copying,
-            was_locked_out: false,
+            is_locked_out: false,
         });
         let begun = self
             .production
@@ -222,7 +222,7 @@ fn a_copy_stops_on_cancel_or_lock_and_resumes_from_its_line_or_its_journal() {
     desk.click("Back");
     desk.begin_slowly();
     desk.state().clusters[1].locked = true;
-    desk.sees("The target was locked or closed.");
+    desk.sees("and the target unlocked.");
     desk.state().clusters[1].locked = false;
     desk.click("Close: Stopped copying orders to production");
     desk.state().dialog = Some(Dialog::Copy(CopyStart::Move(None)));

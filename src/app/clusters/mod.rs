@@ -192,7 +192,12 @@ impl Clusters {
                 self.edit(ctx, &name, true);
             }
             ClusterWish::Close(name) => match self.place_of(&name) {
-                Some(at) if self.tabs[at].is_busy() => self.set_sheet(Some(Sheet::Close(name))),
+                Some(at)
+                    if self.tabs[at].is_busy()
+                        || self.tabs[self.shown].app.state.copies.uses(&name) =>
+                {
+                    self.set_sheet(Some(Sheet::Close(name)))
+                }
                 _ => self.close_tab(&name),
             },
         }

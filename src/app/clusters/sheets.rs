@@ -114,7 +114,7 @@ impl Clusters {
                 }
             }
             Sheet::Close(name) => {
-                let then = "Closing stops klar's producers, consumers, imports and exports on this cluster.";
+                let then = "Closing stops klar's producers, consumers, imports, exports and copies on this cluster.";
                 if let Some(yes) = list::ask(ui, "Close", name, then) {
                     if yes {
                         self.close_tab(name);

@@ -81,47 +81,9 @@ impl Dialogs {
             _ => size::DIALOG,
         };
         let mut top = self.top;
-        let how = modal(
-            ctx,
-            scene.dark,
-            &dialog,
-            width,
-            &mut top,
-            |ui| match &dialog {
-                Dialog::Palette => self.palette.draw(ui, views, scene),
-                Dialog::Clusters => {}
-                Dialog::Shortcuts => shortcuts::draw(ui, views, scene),
-                Dialog::Connect => connect::draw(ui, scene),
-                Dialog::Word(term) => word::draw(ui, scene, term),
-                Dialog::CreateTopic => self.create.draw(ui, scene),
-                Dialog::AddPartitions(name) => self.topic.add_partitions(ui, scene, name),
-                Dialog::EmptyTopic(name) => topic::empty(ui, scene, name),
-                Dialog::ApplyRetention(name) => topic::apply_retention(ui, scene, name),
-                Dialog::CompactNow(name) => topic::compact_now(ui, scene, name),
-                Dialog::TopicSettings(name) => self.topic.settings(ui, scene, name),
-                Dialog::Reassign(name, index, then) => {
-                    self.moves.reassign(ui, scene, (name, *index), then);
-                }
-                Dialog::MoveLeader(name, index) => moves::leader(ui, scene, name, *index),
-                Dialog::ImportRecords(..) => self.import_records.draw(ui, scene),
-                Dialog::ExportRecords(..) => self.export_records.draw(ui, scene),
-                Dialog::Copy(start) => self.copying.draw(ui, scene, start),
-                Dialog::ExportEvents => self.export.draw(ui, scene),
-                Dialog::SaveRecording => self.recording.draw(ui, scene),
-                Dialog::OpenStartFile => self.start_file.open(ui, scene),
-                Dialog::SaveStartFile => self.start_file.save(ui, scene),
-                Dialog::PullPlug => plug::draw(ui, scene),
-                Dialog::Destroy(_) => self.destroy.draw(ui, scene),
-                Dialog::Unlock => unlock::draw(ui, scene),
-                Dialog::RemoveBroker(broker) => remove_broker::draw(ui, scene, *broker),
-                Dialog::DeleteGroup(name) => group::delete(ui, scene, name),
-                Dialog::AbortTransaction(id) => transaction::abort(ui, scene, id),
-                Dialog::AbortStray(producer) => transaction::abort_stray(ui, scene, *producer),
-                Dialog::DeleteOffset(name, topic, index) => {
-                    group::delete_offset(ui, scene, name, topic, *index);
-                }
-            },
-        );
+        let how = modal(ctx, scene.dark, &dialog, width, &mut top, |ui| {
+            self.content(ui, views, scene, &dialog)
+        });
         self.top = top;
         let closed = match how {
             Closing::Not => false,
@@ -132,6 +94,49 @@ impl Dialogs {
         // A dialog may have opened another one in place of itself.
         if closed && scene.state.dialog.as_ref() == Some(&dialog) {
             scene.state.dialog = None;
+        }
+    }
+
+    fn content(
+        &mut self,
+        ui: &mut Ui,
+        views: &[Box<dyn View>],
+        scene: &mut Scene<'_>,
+        dialog: &Dialog,
+    ) {
+        match dialog {
+            Dialog::Palette => self.palette.draw(ui, views, scene),
+            Dialog::Clusters => {}
+            Dialog::Shortcuts => shortcuts::draw(ui, views, scene),
+            Dialog::Connect => connect::draw(ui, scene),
+            Dialog::Word(term) => word::draw(ui, scene, term),
+            Dialog::CreateTopic => self.create.draw(ui, scene),
+            Dialog::AddPartitions(name) => self.topic.add_partitions(ui, scene, name),
+            Dialog::EmptyTopic(name) => topic::empty(ui, scene, name),
+            Dialog::ApplyRetention(name) => topic::apply_retention(ui, scene, name),
+            Dialog::CompactNow(name) => topic::compact_now(ui, scene, name),
+            Dialog::TopicSettings(name) => self.topic.settings(ui, scene, name),
+            Dialog::Reassign(name, index, then) => {
+                self.moves.reassign(ui, scene, (name, *index), then);
+            }
+            Dialog::MoveLeader(name, index) => moves::leader(ui, scene, name, *index),
+            Dialog::ImportRecords(..) => self.import_records.draw(ui, scene),
+            Dialog::ExportRecords(..) => self.export_records.draw(ui, scene),
+            Dialog::Copy(start) => self.copying.draw(ui, scene, start),
+            Dialog::ExportEvents => self.export.draw(ui, scene),
+            Dialog::SaveRecording => self.recording.draw(ui, scene),
+            Dialog::OpenStartFile => self.start_file.open(ui, scene),
+            Dialog::SaveStartFile => self.start_file.save(ui, scene),
+            Dialog::PullPlug => plug::draw(ui, scene),
+            Dialog::Destroy(_) => self.destroy.draw(ui, scene),
+            Dialog::Unlock => unlock::draw(ui, scene),
+            Dialog::RemoveBroker(broker) => remove_broker::draw(ui, scene, *broker),
+            Dialog::DeleteGroup(name) => group::delete(ui, scene, name),
+            Dialog::AbortTransaction(id) => transaction::abort(ui, scene, id),
+            Dialog::AbortStray(producer) => transaction::abort_stray(ui, scene, *producer),
+            Dialog::DeleteOffset(name, topic, index) => {
+                group::delete_offset(ui, scene, name, topic, *index);
+            }
         }
     }
 
@@ -176,7 +181,7 @@ impl Dialogs {
         self.create.take_keyboard();
         self.start_file.begin();
         self.copying.end();
-        match &scene.state.dialog {
+        match &scene.state.dialog.clone() {
             Some(Dialog::ExportEvents) => self.export.begin(scene.now),
             Some(Dialog::Copy(start)) => self.copying.begin(scene, start),
             Some(Dialog::SaveRecording) => self.recording.begin(scene.now),

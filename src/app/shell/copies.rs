@@ -7,7 +7,7 @@ use crate::app::actions::copying::{can_copy, is_unfinished, open};
 use crate::app::scene::Scene;
 use crate::app::state::{ClusterWish, CopyLine, CopyStart};
 use crate::app::theme::{self, Theme, size, space};
-use crate::app::widgets;
+use crate::app::{format, widgets};
 use crate::inspect::{CopyProgress, CopyState, one_line};
 
 /// A longer outcome scrolls, points.
@@ -94,8 +94,8 @@ fn details(ui: &mut Ui, line: &CopyLine, state: &CopyState) {
         }
         CopyState::Copying(so_far) | CopyState::Checking(so_far) => return progress(ui, *so_far),
         CopyState::Complete(report) => report.sentence(),
-        CopyState::Cancelled if line.was_locked_out => {
-            "The target was locked or closed. Unlock it, then resume the copy.".to_owned()
+        CopyState::Cancelled if line.is_locked_out => {
+            "To resume, both clusters must be open and the target unlocked.".to_owned()
         }
         CopyState::Cancelled => {
             "The copied records stay. Resuming continues after them.".to_owned()
@@ -103,7 +103,9 @@ fn details(ui: &mut Ui, line: &CopyLine, state: &CopyState) {
         CopyState::Failed(failure) => format!("{}: {}", failure.name, failure.sentence()),
     };
     let area = ScrollArea::vertical().max_height(OUTCOME_HEIGHT);
-    area.show(ui, |ui| widgets::paragraph(ui, &one_line(&outcome)));
+    area.show(ui, |ui| {
+        widgets::paragraph(ui, &one_line(&format::without_options(&outcome)))
+    });
     ui.add_space(space::XS);
 }
 

@@ -1,8 +1,12 @@
 //! The copies between clusters that were confirmed in this window. They stay in sight whichever cluster is shown.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::time::{Duration, Instant};
 
 use super::OpenCluster;
+use crate::ids::Time;
+use crate::inspect::ClusterSnapshot;
 use crate::source::copying::{CopyOrder, Copying};
 
 /// Copies that have a line above the view; no more run at a time.
@@ -13,14 +17,16 @@ pub struct Copies {
     /// Where journals are kept; without it nothing can be copied.
     pub data_dir: Option<PathBuf>,
     pub lines: Vec<CopyLine>,
+    /// When each cluster locks again, in its time and in ours. A minimised window draws no frame, so the copies get these.
+    unlocks: BTreeMap<String, (Time, Instant)>,
 }
 
 #[derive(Debug, Clone)]
 pub struct CopyLine {
     pub order: CopyOrder,
     pub copying: Copying,
-    /// It was cancelled because its target was locked or closed.
-    pub was_locked_out: bool,
+    /// Its target is locked, or one of its clusters is closed.
+    pub is_locked_out: bool,
 }
 
 /// What the copy dialog begins with.
@@ -65,13 +71,39 @@ impl Copies {
         self.lines.push(line);
     }
 
-    /// Stops writing to clusters that are locked again. Once a frame.
-    pub fn see(&mut self, clusters: &[OpenCluster]) {
+    /// Stops the copies whose target is locked, or whose source or target is closed. Once a frame.
+    pub fn see(&mut self, clusters: &[OpenCluster], picture: &ClusterSnapshot) {
+        let is_open = |name: &String| clusters.iter().any(|one| one.name == *name);
+        self.note_unlock(picture);
+        self.unlocks.retain(|name, _| is_open(name));
         for line in &mut self.lines {
-            if line.is_running() && !line.may_write(clusters) {
+            if let Some((_, deadline)) = self.unlocks.get(&line.order.to.name) {
+                line.copying.cancel_at(*deadline);
+            }
+            line.is_locked_out = !line.may_write(clusters) || !is_open(&line.order.from.name);
+            if line.is_locked_out {
                 line.copying.cancel();
-                line.was_locked_out = true;
             }
         }
+    }
+
+    /// A cluster is unlocked while it is shown, so its pictures pass here.
+    fn note_unlock(&mut self, picture: &ClusterSnapshot) {
+        if let Some(remote) = &picture.remote
+            && let Some(until) = remote.unlocked_until
+            && self
+                .unlocks
+                .get(&remote.name)
+                .is_none_or(|known| known.0 != until)
+        {
+            let deadline = Instant::now() + Duration::from_micros(until.since_us(picture.time));
+            self.unlocks.insert(remote.name.clone(), (until, deadline));
+        }
+    }
+
+    /// Whether a running copy reads or writes this cluster.
+    pub fn uses(&self, name: &str) -> bool {
+        let mut running = self.lines.iter().filter(|line| line.is_running());
+        running.any(|line| line.order.from.name == name || line.order.to.name == name)
     }
 }

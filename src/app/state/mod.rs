@@ -298,7 +298,7 @@ impl UiState {
             sent.see(picture);
         }
         self.see_scene(now, picture);
-        self.copies.see(&self.clusters);
+        self.copies.see(&self.clusters, picture);
         let has_transfer = |id: &u64| picture.transfers.iter().any(|one| one.id == *id);
         self.closed_transfers.retain(has_transfer);
         if let Some(topic) = &self.opening

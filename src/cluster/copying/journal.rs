@@ -171,6 +171,11 @@ impl JournalFile {
         clusters: [&str; 2],
         plan: &CopyPlan,
     ) -> Result<JournalFile, Failure> {
+        // A copy that stopped at an unreadable record resumes with this changed.
+        let plan = CopyPlan {
+            skip_unreadable: false,
+            ..plan.clone()
+        };
         let identity = serde_json::to_vec(&(clusters, plan)).expect("a plan is plain data");
         let name = Digest::of(&identity).to_string();
         let dir = data_dir.join(DIRECTORY);
@@ -258,22 +263,26 @@ fn unusable(path: &Path, error: &io::Error) -> Failure {
     failure("JOURNAL_UNUSABLE", what, what_to_do)
 }
 
-/// The copies that have a readable journal below a data directory, the newest first.
-pub fn unfinished_copies(data_dir: &Path) -> Vec<UnfinishedCopy> {
+/// The readable journals below a data directory, the newest first.
+pub fn journals(data_dir: &Path) -> impl Iterator<Item = Journal> {
     let entries = fs::read_dir(data_dir.join(DIRECTORY)).into_iter().flatten();
     let paths = entries.flatten().map(|entry| entry.path());
     let paths = paths.filter(|path| path.extension().is_some_and(|ending| ending == "journal"));
     let mut paths: Vec<PathBuf> = paths.collect();
     paths.sort_by_cached_key(|path| path.metadata().and_then(|file| file.modified()).ok());
-    let journals = paths
+    paths
         .into_iter()
         .rev()
-        .filter_map(|path| Journal::decode(&read(&path).ok()??).ok());
+        .filter_map(|path| Journal::decode(&read(&path).ok()??).ok())
+}
+
+/// The newest copies that can be resumed.
+pub fn unfinished_copies(data_dir: &Path) -> Vec<UnfinishedCopy> {
     let describe = |journal: Journal| UnfinishedCopy {
         progress: journal.progress(),
         from: journal.from,
         to: journal.to,
         plan: journal.plan,
     };
-    journals.take(MAX_LISTED).map(describe).collect()
+    journals(data_dir).take(MAX_LISTED).map(describe).collect()
 }

@@ -21,6 +21,7 @@ use std::num::NonZeroU32;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::sync::watch;
@@ -29,6 +30,9 @@ pub use self::journal::unfinished_copies;
 use self::session::Session;
 use crate::access::Access;
 use crate::inspect::{CopyPlan, CopyReport, CopyState, Failure};
+
+/// Between two looks at the deadline.
+const DEADLINE_LOOK: Duration = Duration::from_millis(50);
 
 /// The source or the target of a copy.
 #[derive(Debug, Clone)]
@@ -55,6 +59,7 @@ pub struct CopyOrder {
 #[derive(Debug, Clone)]
 pub struct Copying {
     wish: watch::Sender<Wish>,
+    deadline: watch::Sender<Option<Instant>>,
     state: watch::Receiver<Arc<CopyState>>,
 }
 
@@ -70,6 +75,7 @@ impl Copying {
     pub fn plan(order: CopyOrder, wake: impl Fn() + Send + 'static) -> Copying {
         let (wish, wishes) = watch::channel(Wish::Plan);
         let (states, state) = watch::channel(Arc::new(CopyState::Planning { looked_at: 0 }));
+        let (deadline, deadlines) = watch::channel(None);
         let shown = states.clone();
         let show = move |state: CopyState| {
             if **shown.borrow() != state {
@@ -79,13 +85,17 @@ impl Copying {
         };
         let thread = std::thread::Builder::new().name("klar-copy".into());
         let spawned = thread.spawn(move || {
-            let ended = catch_unwind(AssertUnwindSafe(|| work(&order, wishes, &show)));
+            let ended = catch_unwind(AssertUnwindSafe(|| work(&order, wishes, &deadlines, &show)));
             show(ended.unwrap_or_else(|_| broken("its thread panicked")));
         });
         if let Err(error) = spawned {
             states.send_replace(Arc::new(broken(error)));
         }
-        Copying { wish, state }
+        Copying {
+            wish,
+            deadline,
+            state,
+        }
     }
 
     pub fn state(&self) -> Arc<CopyState> {
@@ -95,6 +105,11 @@ impl Copying {
     /// Lets the copy write once it is planned. A plan with obstacles fails instead.
     pub fn confirm(&self) {
         self.wish.send_modify(|wish| *wish = Wish::Run.max(*wish));
+    }
+
+    /// Cancels the copy at this moment, without a further call. It replaces an earlier deadline.
+    pub fn cancel_at(&self, deadline: Instant) {
+        self.deadline.send_replace(Some(deadline));
     }
 
     /// Stops soon. The same order resumes the copy.
@@ -111,9 +126,27 @@ struct Job<'a> {
     show: &'a dyn Fn(CopyState),
 }
 
+impl Job<'_> {
+    /// Fails if an address leads to another cluster than it did for the plan, as a reopened tunnel may.
+    async fn confirm_clusters(&self) -> Result<(), Failure> {
+        for session in [&self.source, &self.target] {
+            // New connections, like those that the records take.
+            if Session::open(&session.end).await?.cluster_id != session.cluster_id {
+                let what = format!(
+                    "{} is not the cluster that the plan was made for",
+                    session.end.name
+                );
+                return Err(failure("CANNOT_COPY", what, "Check its address"));
+            }
+        }
+        Ok(())
+    }
+}
+
 fn work(
     order: &CopyOrder,
     mut wishes: watch::Receiver<Wish>,
+    deadline: &watch::Receiver<Option<Instant>>,
     show: &dyn Fn(CopyState),
 ) -> CopyState {
     let mut runtime = Builder::new_current_thread();
@@ -122,10 +155,16 @@ fn work(
         Err(error) => return broken(error),
     };
     let copied = Box::pin(copy(order, wishes.clone(), show));
+    let expired = async {
+        while deadline.borrow().is_none_or(|at| Instant::now() < at) {
+            tokio::time::sleep(DEADLINE_LOOK).await;
+        }
+    };
     let ended = runtime.block_on(async {
         tokio::select! {
             biased;
             _ = wishes.wait_for(|wish| *wish == Wish::Cancel) => CopyState::Cancelled,
+            () = expired => CopyState::Cancelled,
             ended = copied => ended.map_or_else(CopyState::Failed, CopyState::Complete),
         }
     });

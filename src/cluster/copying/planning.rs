@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use ring::rand::{SecureRandom as _, SystemRandom};
 
-use super::journal::{Journal, JournalFile, Lane, Topic};
+use super::journal::{Journal, JournalFile, Lane, Topic, journals};
 use super::{Job, failure, groups, settings, slicing};
 use crate::cluster::transfers::reading::length;
 use crate::ids::{ProducerEpoch, ProducerId};
@@ -22,10 +22,11 @@ pub async fn plan(job: &mut Job<'_>) -> Result<(CopyForecast, Journal, JournalFi
         false => file.journal()?,
     };
     let mut forecast = CopyForecast::default();
-    let journal = match unfinished {
+    let mut journal = match unfinished {
         Some(journal) => resume(job, journal, &mut forecast).await?,
         None => begin(job, &mut forecast).await?,
     };
+    journal.plan.skip_unreadable = job.order.plan.skip_unreadable;
     forecast.groups = groups::forecast(job, &journal, &mut forecast.obstacles).await?;
     Ok((forecast, journal, file))
 }
@@ -57,7 +58,30 @@ async fn begin(job: &mut Job<'_>, forecast: &mut CopyForecast) -> Result<Journal
     slicing::try_rules(job, &mut journal, obstacles).await?;
     let topics = journal.topics.iter();
     forecast.topics = topics.map(|topic| topic.forecast.clone()).collect();
+    if !job.order.start_over {
+        find_unfinished(job, forecast).await?;
+    }
     Ok(journal)
+}
+
+/// A changed option makes another plan. Appending that to the first one's records would double them.
+async fn find_unfinished(job: &mut Job<'_>, forecast: &mut CopyForecast) -> Result<(), Failure> {
+    for other in journals(&job.order.data_dir).flat_map(|journal| journal.topics) {
+        let name = other.to();
+        let is_shared = forecast
+            .topics
+            .iter()
+            .any(|one| one.exists && one.topic.to == name);
+        if is_shared && job.target.topic(name).await?.map(|now| now.topic_id) == other.target_id {
+            forecast.meets_unfinished = true;
+            let obstacle = format!(
+                "An unfinished copy with other options has written to {name}, so this one may double records. \
+                 Resume that copy, delete the topic, or start over (--start-over)."
+            );
+            forecast.obstacles.insert(0, obstacle);
+        }
+    }
+    Ok(())
 }
 
 async fn topic_names(

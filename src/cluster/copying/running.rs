@@ -2,7 +2,6 @@
 
 use super::journal::{Journal, JournalFile, Topic};
 use super::session::{Session, accepted};
-use super::slicing::offsets_in;
 use super::{Job, checking, failure, groups, settings, writing};
 use crate::client::{AdminRequest, Call, CallError};
 use crate::cluster::transfers::reading::length;
@@ -17,6 +16,7 @@ pub async fn run(
     mut journal: Journal,
     mut file: JournalFile,
 ) -> Result<CopyReport, Failure> {
+    job.confirm_clusters().await?;
     file.lock()?;
     (job.show)(CopyState::Copying(journal.progress()));
     if journal.producer.0 == ProducerId::NONE {
@@ -33,6 +33,7 @@ pub async fn run(
         }
     }
     for index in 0..journal.topics.len() {
+        job.confirm_clusters().await?;
         writing::write_topic(job, &mut journal, &file, index).await?;
     }
     let mut report = checking::check(job, &journal).await?;
@@ -62,6 +63,7 @@ async fn producer_id(target: &mut Session) -> Result<(ProducerId, ProducerEpoch)
 /// Creates the topic if the plan says so, and notes where its logs end.
 async fn prepare(job: &mut Job<'_>, topic: &mut Topic) -> Result<(), Failure> {
     let target = &mut job.target;
+    let mut is_created = false;
     if !topic.forecast.exists {
         let create = AdminRequest::CreateTopic {
             name: topic.to().to_owned(),
@@ -70,35 +72,27 @@ async fn prepare(job: &mut Job<'_>, topic: &mut Topic) -> Result<(), Failure> {
             configs: topic.forecast.settings.clone().into_iter().collect(),
         };
         match target.admin(create).await {
-            Ok(_) => {}
+            Ok(_) => is_created = true,
             // An earlier run may have created it just before it ended.
             Err(CallError::Broker { code, .. }) if code == ErrorCode::TopicAlreadyExists.code() => {
             }
             Err(error) => return Err(target.failed(topic.to(), &error)),
         }
     }
-    let id = target.await_topic(topic.to()).await?.topic_id;
-    let logs = target.logs(topic.to()).await?;
-    let place = format!("{} on {}", topic.to(), target.end.name);
-    if offsets_in(&logs) > 0 && !job.order.plan.append {
-        return Err(failure("CANNOT_COPY", settings::occupied(&place), ""));
+    let found = target.await_topic(topic.to()).await?;
+    let mut obstacles = Vec::new();
+    if !is_created {
+        // Somebody may have created or changed it since the plan.
+        settings::of_existing(job, topic, &found, &mut obstacles).await?;
     }
-    if logs.len() < topic.lanes.len() {
-        let what = format!(
-            "{place} has {} of {} partitions",
-            logs.len(),
-            topic.lanes.len()
-        );
-        return Err(failure(
-            "CANNOT_COPY",
-            what,
-            "Add partitions, then resume the copy",
-        ));
+    if !obstacles.is_empty() {
+        return Err(failure("CANNOT_COPY", obstacles.join(" "), ""));
     }
+    let logs = job.target.logs(topic.to()).await?;
     for (lane, (_, end)) in topic.lanes.values_mut().zip(logs.into_values()) {
         lane.written = (end, end);
     }
-    topic.target_id = Some(id);
+    topic.target_id = Some(found.topic_id);
     Ok(())
 }
 
@@ -133,6 +127,11 @@ async fn left_behind(job: &Job<'_>, topic: &Topic) -> Vec<String> {
     }
     match job.source.logs(name).await {
         Ok(logs) => {
+            if logs.len() > topic.lanes.len() {
+                warnings.push(format!(
+                    "{name} has gained partitions, which this copy leaves out."
+                ));
+            }
             let lanes = topic.lanes.values().zip(logs.values());
             let newer = some(lanes.map(|(lane, log)| length(lane.span.1, log.1)).sum());
             warnings.extend(

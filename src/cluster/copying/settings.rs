@@ -28,6 +28,8 @@ const KEEPING_TIMESTAMPS: [(&str, &str); 3] = [
     ("message.timestamp.before.max.ms", "9223372036854775807"),
     ("message.timestamp.difference.max.ms", "9223372036854775807"),
 ];
+/// Kafka limits this by default, so it is lifted only for records that need it.
+const KEEPING_FUTURE: (&str, &str) = ("message.timestamp.after.max.ms", "9223372036854775807");
 
 pub fn number(settings: &Settings, name: &str) -> Option<i64> {
     settings.get(name)?.parse().ok()
@@ -105,7 +107,7 @@ pub async fn of_existing(
     Ok(in_force)
 }
 
-pub fn occupied(place: &str) -> String {
+fn occupied(place: &str) -> String {
     format!("{place} already has records. Choose another name, or append to it (--append).")
 }
 
@@ -158,7 +160,11 @@ pub async fn of_new(
         .filter_map(|one| Some((one.name, one.value?)))
         .collect();
     forecast.warnings.extend(differences(&unset, &in_force));
-    for (name, keeping) in KEEPING_TIMESTAMPS {
+    let is_ahead = has_future_records(&job.source, &forecast.topic.from, &in_force).await?;
+    for (name, keeping) in KEEPING_TIMESTAMPS
+        .into_iter()
+        .chain(is_ahead.then_some(KEEPING_FUTURE))
+    {
         if let Some(value) = in_force.get(name).filter(|value| *value != keeping) {
             let own = forecast.settings.insert(name.into(), keeping.into());
             topic.deferred.push((name.into(), own));
@@ -168,6 +174,19 @@ pub async fn of_new(
         }
     }
     Ok(in_force)
+}
+
+async fn has_future_records(
+    source: &Session,
+    topic: &str,
+    in_force: &Settings,
+) -> Result<bool, Failure> {
+    let limit = number(in_force, KEEPING_FUTURE.0);
+    let Some(latest_ms) = limit.and_then(|ms| source.now().as_ms().checked_add(ms)) else {
+        return Ok(false);
+    };
+    let later = source.spans(topic, [Some(latest_ms), None], Isolation::ReadCommitted);
+    Ok(offsets_in(&later.await?) > 0)
 }
 
 /// The source's factor as far as the target has brokers. A laptop's single replica must not undercut production's default.

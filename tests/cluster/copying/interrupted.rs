@@ -164,6 +164,26 @@ fn records_that_the_source_deleted_meanwhile_are_reported() {
 }
 
 #[test]
+fn changed_options_resume_the_copy_or_are_refused() {
+    let (pair, mut order) = interrupted();
+    assert_fails(
+        &pair.order(|plan| plan.append = true),
+        "An unfinished copy with other options",
+    );
+    order.plan.skip_unreadable = true;
+    complete(&order);
+    pair.assert_equal();
+}
+
+#[test]
+fn a_copy_stops_by_itself_at_its_deadline() {
+    let (_pair, order) = interrupted();
+    let copying = begin_slowly(&order);
+    copying.cancel_at(std::time::Instant::now() + std::time::Duration::from_millis(200));
+    assert_eq!(*end_of(&copying), CopyState::Cancelled);
+}
+
+#[test]
 fn a_damaged_journal_is_refused() {
     let (pair, order) = interrupted();
     let text = std::fs::read_to_string(journal(&pair)).unwrap();

@@ -7,7 +7,7 @@ mod plan;
 
 use std::time::Duration;
 
-use egui::{Color32, Label, RichText, Ui};
+use egui::{Color32, Label, RichText, ScrollArea, Ui};
 
 use self::plan::{Asked, Planned};
 use crate::app::actions::copying::MOVE;
@@ -17,13 +17,13 @@ use crate::app::scene::Scene;
 use crate::app::state::{CopyLine, CopyStart, OpenCluster};
 use crate::app::theme::{Theme, space};
 use crate::app::widgets;
-use crate::inspect::{CopyPlan, UnfinishedCopy, one_line};
+use crate::inspect::{CopyPlan, Failure, UnfinishedCopy, one_line};
 use crate::source::copying::{CopyEnd, CopyOrder, Copying, unfinished_copies};
 
 /// Progress is drawn at most this often.
 const REPAINT: Duration = Duration::from_millis(100);
-/// Unfinished copies offered below a form.
-const UNFINISHED_SHOWN: usize = 2;
+/// More unfinished copies scroll, points.
+const UNFINISHED_HEIGHT: f32 = 100.0;
 
 #[derive(Default)]
 pub struct CopyDialogs {
@@ -42,7 +42,7 @@ impl CopyDialogs {
     }
 
     /// Call when the dialog opens. The slice form keeps its rules while the topic stays the same.
-    pub fn begin(&mut self, scene: &Scene<'_>, start: &CopyStart) {
+    pub fn begin(&mut self, scene: &mut Scene<'_>, start: &CopyStart) {
         let dir = scene.state.copies.data_dir.clone();
         self.listing =
             dir.and_then(|dir| Ask::begin(scene.ctx, move || unfinished_copies(&dir)).ok());
@@ -62,7 +62,17 @@ impl CopyDialogs {
                     // The clusters' settings may have been corrected since.
                     let old = &line.order;
                     let order = order_between(scene, [&old.from.name, &old.to.name], &old.plan);
-                    self.plan(scene, order.unwrap_or_else(|_| old.clone()), false);
+                    match order {
+                        Ok(order) => self.plan(scene, order, false),
+                        Err(what) => {
+                            let failure = Failure {
+                                name: "Cannot resume".into(),
+                                what,
+                                what_to_do: String::new(),
+                            };
+                            scene.notices.fail(scene.wall, &failure);
+                        }
+                    }
                 }
             }
         }
@@ -107,7 +117,11 @@ impl CopyDialogs {
         let ends = ends.ok_or_else(|| "The target cluster must be open in this window.".to_owned());
         let order = ends.and_then(|(from, to)| order_between(scene, [&from, &to], &plan?));
         self.buttons(ui, scene, order);
-        self.offer_unfinished(ui, scene);
+        let area = ScrollArea::vertical().id_salt("unfinished");
+        let area = area
+            .max_height(UNFINISHED_HEIGHT)
+            .min_scrolled_height(UNFINISHED_HEIGHT);
+        area.show(ui, |ui| self.offer_unfinished(ui, scene));
     }
 
     fn buttons(&mut self, ui: &mut Ui, scene: &mut Scene<'_>, order: Result<CopyOrder, String>) {
@@ -136,7 +150,7 @@ impl CopyDialogs {
                 let has_line = lines.iter().any(|line| line.order.plan == copy.plan);
                 shown.as_ref() == Some(&copy.from) && !has_line
             });
-            self.unfinished = listed.take(UNFINISHED_SHOWN).collect();
+            self.unfinished = listed.collect();
         }
         for copy in self.unfinished.clone() {
             widgets::divider(ui);
@@ -167,7 +181,7 @@ impl CopyDialogs {
             line: CopyLine {
                 order,
                 copying,
-                was_locked_out: false,
+                is_locked_out: false,
             },
             typed: String::new(),
         });

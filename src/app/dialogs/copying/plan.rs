@@ -74,7 +74,7 @@ impl Planned {
         if widgets::primary_button_if(ui, can, "Start the copy").clicked() && can {
             asked = Some(Asked::Begin);
         }
-        if forecast.is_some_and(|one| one.resumes_after.is_some())
+        if forecast.is_some_and(|one| one.resumes_after.is_some() || one.meets_unfinished)
             && widgets::button(ui, "Start over").clicked()
         {
             asked = Some(Asked::StartOver);
@@ -122,7 +122,7 @@ fn needs_name(scene: &Scene<'_>, target: &str, forecast: &CopyForecast) -> bool 
 fn forecast(ui: &mut Ui, forecast: &CopyForecast) {
     let theme = Theme::of(ui);
     for obstacle in &forecast.obstacles {
-        say(ui, obstacle, theme.bad);
+        say(ui, &format::without_options(obstacle), theme.bad);
     }
     if let Some(sentence) = forecast.resume_sentence() {
         say(ui, &sentence, theme.text);
