@@ -9,9 +9,10 @@ use super::session::{CLIENT_ID, Session, accepted, until};
 use super::{Job, at};
 use crate::client::Call;
 use crate::cluster::admin::group_admin::{Change, GroupAdmin};
+use crate::cluster::transfers::reading::length;
 use crate::ids::{BrokerId, Offset, PartitionIndex};
 use crate::inspect::amounts::counted;
-use crate::inspect::{CommandId, CopyGroups, Failure, GroupForecast};
+use crate::inspect::{CommandId, CopyGroups, CopyReport, Failure, GroupForecast};
 use crate::wire::ApiKey;
 use crate::wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
 use crate::wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchResponse};
@@ -141,6 +142,13 @@ pub async fn forecast(
     if groups.is_empty() {
         return Ok(forecasts);
     }
+    // A copy that has begun must be able to finish; it leaves such groups alone.
+    if journal.topics.iter().all(|topic| topic.target_id.is_none()) {
+        let conflicts = conflicts(&mut job.target, journal).await?.into_values();
+        obstacles.extend(conflicts.map(|conflict| {
+            format!("{conflict}. Leave the group out, or copy records and offsets together into an empty topic.")
+        }));
+    }
     let on_source = list(&mut job.source).await?;
     let on_target = list(&mut job.target).await?;
     for (group, offsets) in groups {
@@ -179,17 +187,77 @@ pub async fn forecast(
     Ok(forecasts)
 }
 
-/// Returns how many offsets were committed.
-pub async fn commit(target: &Session, journal: &Journal) -> Result<u64, Failure> {
+/// Commits the translated offsets of every group that loses nothing by it, and reports the others.
+pub async fn commit(
+    target: &mut Session,
+    journal: &Journal,
+    report: &mut CopyReport,
+) -> Result<(), Failure> {
+    let mut conflicts = conflicts(target, journal).await?;
     let mut driver = target.driver();
     let mut admin = GroupAdmin::new(driver.links(CLIENT_ID));
-    let mut committed = 0;
     for (group, offsets) in translated(journal) {
-        committed += offsets.len() as u64;
+        if let Some(conflict) = conflicts.remove(&group) {
+            report
+                .warnings
+                .push(format!("{conflict}, so its offsets there are unchanged."));
+            continue;
+        }
+        report.offsets += offsets.len() as u64;
         let place = format!("group {group} on {}", target.end.name);
         admin.ask(driver.now(), CommandId(0), (group, Change::Commit(offsets)));
         let (_, ended) = until(&mut driver, &mut admin, |admin| admin.take_ended().pop()).await;
         ended.map_err(|failure| at(&place, failure))?;
     }
-    Ok(committed)
+    Ok(())
+}
+
+/// The groups that a translated offset would move past the target's own records, or away from where they are reading.
+async fn conflicts(
+    target: &mut Session,
+    journal: &Journal,
+) -> Result<BTreeMap<String, String>, Failure> {
+    let (groups, mut conflicts) = (translated(journal), BTreeMap::new());
+    if groups.is_empty() {
+        return Ok(conflicts);
+    }
+    let mut committed = BTreeMap::new();
+    for (group, listed) in list(target).await? {
+        if groups.contains_key(&group) {
+            for (topic, partition, offset) in fetch(target, &group, &listed).await? {
+                committed.insert((group.clone(), topic, partition), offset);
+            }
+        }
+    }
+    for topic in journal
+        .topics
+        .iter()
+        .filter(|topic| topic.forecast.exists || topic.target_id.is_some())
+    {
+        let (name, cluster) = (topic.to(), &target.end.name);
+        let logs = target.logs(name).await?;
+        for ((partition, lane), (start, end)) in topic.lanes.iter().zip(logs.into_values()) {
+            let first_copied = topic.target_id.map_or(end, |_| lane.written.0);
+            for (group, commit) in &lane.commits {
+                let old = committed
+                    .get(&(group.clone(), name.to_owned(), *partition))
+                    .copied();
+                let unread = length(old.unwrap_or(start).max(start), first_copied);
+                let what = if unread > 0 {
+                    format!("has not read {} of", counted(unread, "earlier record"))
+                } else if old.is_some_and(|old| {
+                    old > first_copied && old != commit.target.unwrap_or(lane.written.1)
+                }) {
+                    "is already reading the copied part of".to_owned()
+                } else {
+                    continue;
+                };
+                conflicts.insert(
+                    group.clone(),
+                    format!("Group {group} {what} {name}-{partition} on {cluster}"),
+                );
+            }
+        }
+    }
+    Ok(conflicts)
 }

@@ -13,6 +13,12 @@ use crate::inspect::{CopyForecast, CopyTopic, Failure, TopicForecast};
 
 /// Partitions in one copy: the whole journal is written for every round of batches.
 const MAX_PARTITIONS: usize = 10_000;
+/// Brokers create these when they first need them, so a target may not have them yet.
+const INTERNAL: [&str; 3] = [
+    "__consumer_offsets",
+    "__transaction_state",
+    "__share_group_state",
+];
 
 pub async fn plan(job: &mut Job<'_>) -> Result<(CopyForecast, Journal, JournalFile), Failure> {
     let clusters = [&*job.source.cluster_id, &*job.target.cluster_id];
@@ -101,8 +107,10 @@ async fn topic_names(
     let is_one_cluster = job.source.cluster_id == job.target.cluster_id;
     let mut targets = BTreeSet::new();
     for CopyTopic { to, .. } in &topics {
-        if !targets.insert(to) {
-            obstacles.push(format!("{to} is the target of two topics. Name each once."));
+        if !targets.insert(to.replace('.', "_")) {
+            obstacles.push(format!(
+                "{to} is the target of two topics. Name each once; '.' and '_' count as the same."
+            ));
         }
         // Clusters from one container image share an id, so the topics' ids decide.
         if is_one_cluster && topics.iter().any(|topic| topic.from == *to) {
@@ -130,7 +138,10 @@ async fn plan_topic(
         return Ok(None);
     };
     let target = job.target.topic(&names.to).await?;
-    if source.is_internal || target.as_ref().is_some_and(|topic| topic.is_internal) {
+    if source.is_internal
+        || INTERNAL.contains(&names.to.as_str())
+        || target.as_ref().is_some_and(|topic| topic.is_internal)
+    {
         obstacles.push(format!("{names}: internal topics cannot be copied."));
         return Ok(None);
     }

@@ -41,7 +41,7 @@ pub async fn run(
         apply_deferred(&mut job.target, topic).await?;
         report.warnings.extend(left_behind(job, topic).await);
     }
-    report.offsets = groups::commit(&job.target, &journal).await?;
+    groups::commit(&mut job.target, &journal, &mut report).await?;
     file.delete()?;
     Ok(report)
 }

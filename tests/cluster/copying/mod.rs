@@ -380,3 +380,39 @@ fn the_command_copies_committed_records_once_it_is_confirmed() {
     assert_eq!(values(&target, "orders"), ["a", "c"]);
     assert_eq!(committed(&target, "billing"), 1);
 }
+
+#[test]
+fn a_group_is_never_moved_past_records_that_it_has_not_read() {
+    let pair = Pair::new(1, &[]);
+    pair.write(0, numbered(0..5));
+    commit(&pair.source, "billing", 2);
+    complete(&pair.order(|_| {}));
+    let again = pair.order(|plan| (plan.groups, plan.append) = (CopyGroups::All, true));
+    assert_fails(
+        &again,
+        "Group billing has not read 5 earlier records of orders-0 on target",
+    );
+
+    commit(&pair.target, "billing", 5);
+    let copying = Copying::plan(again, || {});
+    eventually("the plan is made", || {
+        matches!(*copying.state(), CopyState::Planned(_)).then_some(())
+    });
+    commit(&pair.target, "billing", 4);
+    copying.confirm();
+    let CopyState::Complete(report) = &*end_of(&copying) else {
+        panic!("{:?}", copying.state());
+    };
+    assert_says(
+        &report.warnings.join(" "),
+        "its offsets there are unchanged",
+    );
+    assert_eq!((report.offsets, committed(&pair.target, "billing")), (0, 4));
+}
+
+#[test]
+fn an_internal_topic_is_no_target_even_before_it_exists() {
+    let pair = Pair::new(1, &[]);
+    let order = pair.order(|plan| plan.topics[0].to = "__transaction_state".into());
+    assert_fails(&order, "internal topics cannot be copied");
+}
