@@ -51,6 +51,12 @@ impl Budget {
         self.throttled_until = self.throttled_until.max(until);
     }
 
+    /// Nothing more will be asked, so the last picture shows no load.
+    pub fn stop(&mut self) {
+        self.sent.clear();
+        self.received.clear();
+    }
+
     pub fn spent(&mut self, now: Time) -> Spent {
         self.age(now);
         Spent {

@@ -61,6 +61,8 @@ pub struct Findings {
     /// Grows whenever the picture changes.
     pub changes: u64,
     swept: Time,
+    /// When log directories were last in view.
+    sizes_seen: Time,
 }
 
 pub struct Broker {
@@ -172,6 +174,13 @@ impl Findings {
                 topic.configs = Arc::default();
                 topic.partitions.iter_mut().for_each(forget_offsets);
                 self.changes += 1;
+            }
+        }
+        if self.sight.sizes {
+            self.sizes_seen = now;
+        } else if self.sizes_seen.plus_ms(KEPT_MS) <= now {
+            for broker in self.brokers.values_mut() {
+                update(&mut broker.log_dirs, Vec::new(), &mut self.changes);
             }
         }
         let in_view = &self.sight.groups;

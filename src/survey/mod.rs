@@ -269,7 +269,10 @@ impl Survey {
             return;
         }
         match (&self.state, &state) {
-            (_, RemoteState::Refused(_)) => self.lines.close_all(),
+            (_, RemoteState::Refused(_)) => {
+                self.lines.close_all();
+                self.budget.stop();
+            }
             (RemoteState::Lost { .. }, RemoteState::Connected) => self.refresh(),
             _ => {}
         }

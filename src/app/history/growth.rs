@@ -17,12 +17,19 @@ const ROUND_US: u64 = 400_000;
 
 /// For each topic in view, when its count of records changed, and to what. `ROUND_US` and `OVER_US` bound each list.
 #[derive(Debug, Default)]
-pub struct Growth(BTreeMap<String, VecDeque<(Time, u64)>>);
+pub struct Growth {
+    changes: BTreeMap<String, VecDeque<(Time, u64)>>,
+    seen: Time,
+}
 
 impl Growth {
     /// Follows these topics and forgets all others.
     pub fn see<'a>(&mut self, wall: Time, topics: impl Iterator<Item = &'a Arc<TopicSnapshot>>) {
-        let mut before = std::mem::take(&mut self.0);
+        let mut before = std::mem::take(&mut self.changes);
+        if wall.since_us(std::mem::replace(&mut self.seen, wall)) > OVER_US {
+            // The cluster was hidden, and its growth since then is no rate of the last seconds.
+            before.clear();
+        }
         for topic in topics.take(SIGHT_ROWS) {
             let mut changes = before.remove(&topic.name).unwrap_or_default();
             let records = topic
@@ -42,13 +49,13 @@ impl Growth {
             {
                 changes.pop_front();
             }
-            self.0.insert(topic.name.clone(), changes);
+            self.changes.insert(topic.name.clone(), changes);
         }
     }
 
     /// Records a second; `None` until the topic has been in view long enough.
     pub fn rate(&self, wall: Time, topic: &str) -> Option<f64> {
-        let changes = self.0.get(topic)?;
+        let changes = self.changes.get(topic)?;
         let ((first, was), (last, is)) = (*changes.front()?, *changes.back()?);
         let quiet_us = wall.since_us(last);
         if was == is || quiet_us >= OVER_US {

@@ -63,6 +63,8 @@ fn topics(ui: &mut Ui, scene: &Scene<'_>, form: &mut MoveForm) {
             &format!("{} chosen", format::count(form.topics.len() as u64)),
         );
     });
+    // A floating bar would hide that there are more topics.
+    ui.spacing_mut().scroll = egui::style::ScrollStyle::solid();
     let area = ScrollArea::vertical().auto_shrink([false, true]);
     let area = area
         .max_height(TOPICS_HEIGHT)

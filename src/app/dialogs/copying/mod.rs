@@ -198,7 +198,14 @@ fn order_between(
     plan: &CopyPlan,
 ) -> Result<CopyOrder, String> {
     let [from, to] = names.map(|name| {
-        let cluster = scene.state.clusters.iter().find(|one| one.name == name);
+        // `klar copy` names a cluster by its first address.
+        let listens =
+            |one: &&OpenCluster| one.access.servers.iter().any(|to| to.to_string() == name);
+        let mut open = scene.state.clusters.iter();
+        let cluster = open
+            .clone()
+            .find(|one| one.name == name)
+            .or_else(|| open.find(listens));
         let end = cluster.map(|one| CopyEnd {
             name: one.name.clone(),
             access: one.access.clone(),

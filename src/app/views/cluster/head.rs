@@ -51,7 +51,7 @@ impl Card<'_> {
     fn head_words(&self, ui: &mut Ui, scene: &mut Scene<'_>) {
         let theme = Theme::of(ui);
         let broker = self.broker;
-        mark(ui, broker);
+        mark(ui, scene, broker);
         widgets::heading(ui, &format!("Broker {}", broker.id));
         let port = egui::RichText::new(format!(":{}", broker.port)).font(theme::mono_small());
         if !scene.is_remote() {
@@ -77,10 +77,11 @@ impl Card<'_> {
 }
 
 /// The sign of a broker's state.
-pub(super) fn mark(ui: &mut Ui, broker: &BrokerSnapshot) {
-    let fenced = broker.registration.is_some_and(|one| one.fenced);
+pub(super) fn mark(ui: &mut Ui, scene: &Scene<'_>, broker: &BrokerSnapshot) {
+    let is_out = broker.registration.is_some_and(|one| one.fenced)
+        || reported::is_unreachable(scene.picture, broker);
     let (mark, _) = ui.allocate_exact_size(vec2(size::DOT * 2.5, size::DOT * 2.5), Sense::hover());
-    state_mark::paint(ui.painter(), mark, &broker.state, fenced, Theme::of(ui));
+    state_mark::paint(ui.painter(), mark, &broker.state, is_out, Theme::of(ui));
 }
 
 /// What a broker is to the others, where it is more than they are.

@@ -109,7 +109,7 @@ fn others(ui: &mut Ui, scene: &mut Scene<'_>, broker: &BrokerSnapshot) {
     for other in picture.brokers.iter().filter(|other| other.id != broker.id) {
         let left_to_right = Place::left_to_right(Align::Center);
         ui.allocate_ui_with_layout(row, left_to_right, |ui| {
-            head::mark(ui, other);
+            head::mark(ui, scene, other);
             let page = widgets::link(ui, &format!("Broker {}", other.id));
             if page.on_hover_text("Open its page").clicked() {
                 scene.state.open_broker(other.id);

@@ -110,7 +110,7 @@ fn page_head(ui: &mut Ui, scene: &mut Scene<'_>, broker: &BrokerSnapshot) {
             scene.state.open_broker = None;
         }
         widgets::muted(ui, "/");
-        head::mark(ui, broker);
+        head::mark(ui, scene, broker);
         widgets::title(ui, &format!("Broker {}", broker.id));
         head::role(ui, scene, broker, true);
         head::state(ui, scene, broker, |ui, scene| {
