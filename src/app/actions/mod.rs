@@ -270,6 +270,7 @@ mod tests {
                 ".",
                 vec!["The picture after", "Step one message between brokers"],
             ),
+            ("Ctrl L", vec!["Unlock this cluster", "Lock this cluster"]),
             ("Esc", vec!["Back to now", "Up one level"]),
             ("Shift F", vec!["Freeze replication", "Thaw replication"]),
             (
