@@ -259,11 +259,11 @@ pub const BROKER_ROWS: &[BrokerRow] = &[
     fixed("connections.max.idle.ms", Long, Any, Some("600000"),
         "Milliseconds after which a connection that asks nothing is closed; negative is never."),
     fixed("controller.listener.names", List, Any, None, "Listeners of controllers. klar opens no port for them: controllers use the listener between brokers."),
-    // The three below are 1000, 1000 and 2000 in Kafka; on one machine an election takes a millisecond, not a round trip across racks.
+    // Kafka's default is 1000; on one machine an election takes a millisecond, not a round trip across racks.
     fixed("controller.quorum.election.backoff.max.ms", Int, AtLeast(0), Some("100"), "Longest random pause in milliseconds before a candidate that lost tries again."),
     fixed("controller.quorum.election.timeout.ms", Int, AtLeast(1), Some("1000"), "Milliseconds a candidate waits for votes before it begins another election."),
     fixed("controller.quorum.fetch.timeout.ms", Int, AtLeast(1), Some("2000"), "Milliseconds a voter goes without a successful fetch from the controller before it stands for election."),
-    // Kafka's default is 2000: longer than a voter may wait for its fetch here.
+    // Kafka's default is 2000; half of that leaves a voter time for a second fetch.
     fixed("controller.quorum.request.timeout.ms", Int, AtLeast(1), Some("1000"), "Milliseconds a request between voters may take before its connection is given up."),
     fixed("default.replication.factor", Int, Between(1, 32_767), Some("1"), "Replicas of a topic that does not say."),
     fixed("delete.topic.enable", Boolean, Any, Some("true"), "Whether topics can be deleted."),

@@ -214,7 +214,13 @@ impl Network {
         if self.alive(id) {
             return;
         }
-        let config = QuorumConfig::new(id, "klar", self.voters());
+        // Shorter than the defaults, so that a few seconds of faults hold many elections.
+        let config = QuorumConfig {
+            election_timeout_ms: 300,
+            fetch_timeout_ms: 400,
+            request_timeout_ms: 300,
+            ..QuorumConfig::new(id, "klar", self.voters())
+        };
         let (seed, now) = (self.random.random(), self.now);
         let node = self.node(id);
         let saved = node.disk.state.as_deref();
