@@ -189,7 +189,7 @@ fn a_cluster_is_opened_saved_opened_again_and_forgotten() {
     user.until(|user| user.sees("The password of \"alice\" is needed"));
     user.fill("Password", "alice-secret");
     user.click("Reconnect");
-    user.until(|user| !user.sees("Edit the connection"));
+    user.until(|user| !user.sees("Production: mark the window red"));
     user.click("Open a cluster…");
     user.click("Edit: billing");
     user.fill("Cluster name", "staging");
