@@ -43,9 +43,10 @@ impl<'a> Der<'a> {
 
     /// The next value's content. If it has another tag, it stays unread.
     pub fn take(&mut self, tag: u8) -> Result<&'a [u8], Malformed> {
-        match self.0.first() == Some(&tag) {
-            true => Ok(self.any()?.1),
-            false => Err(Malformed),
+        if self.0.first() == Some(&tag) {
+            Ok(self.any()?.1)
+        } else {
+            Err(Malformed)
         }
     }
 

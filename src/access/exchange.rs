@@ -62,9 +62,10 @@ impl Exchange {
         // A server that has hung up may have said why.
         let mut answer = self.receive().await?;
         sent?;
-        match response::decode_header(&mut answer, api_key, api_version)? == self.correlation_id {
-            true => Ok(answer),
-            false => Err(Fault::NotKafka("an answer to another request")),
+        if response::decode_header(&mut answer, api_key, api_version)? == self.correlation_id {
+            Ok(answer)
+        } else {
+            Err(Fault::NotKafka("an answer to another request"))
         }
     }
 

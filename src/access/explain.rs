@@ -271,9 +271,10 @@ fn denied(dial: &Dial, message: Option<String>) -> Trouble {
 
 /// Adds where an address came from, unless the user gave it.
 fn about_address(dial: &Dial, advice: &str) -> String {
-    match dial.access.servers.contains(dial.to) {
-        true => advice.to_owned(),
-        false => format!("{advice}. This address is from the broker's advertised.listeners"),
+    if dial.access.servers.contains(dial.to) {
+        advice.to_owned()
+    } else {
+        format!("{advice}. This address is from the broker's advertised.listeners")
     }
 }
 

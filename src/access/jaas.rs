@@ -37,9 +37,10 @@ impl Jaas {
             options.insert(name, Secret::new(word(&mut rest)?));
         }
         skip_blanks(&mut rest);
-        match rest.is_empty() {
-            true => Ok(Jaas { module, options }),
-            false => Err("a client has one login module, so nothing may follow the semicolon"),
+        if rest.is_empty() {
+            Ok(Jaas { module, options })
+        } else {
+            Err("a client has one login module, so nothing may follow the semicolon")
         }
     }
 

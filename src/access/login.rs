@@ -149,8 +149,9 @@ pub fn read_token(file: &Path) -> Result<Secret, String> {
     let token = Secret::new(properties::decode(&bytes).trim());
     let body = token.expose().trim_end_matches('=');
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-._~+/".contains(c);
-    match (1..=MAX_TOKEN_BYTES).contains(&body.len()) && body.chars().all(is_allowed) {
-        true => Ok(token),
-        false => Err(format!("{name} must hold one token and nothing else")),
+    if (1..=MAX_TOKEN_BYTES).contains(&body.len()) && body.chars().all(is_allowed) {
+        Ok(token)
+    } else {
+        Err(format!("{name} must hold one token and nothing else"))
     }
 }

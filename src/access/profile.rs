@@ -98,9 +98,10 @@ pub fn addresses(list: &str) -> Result<Vec<Address>, String> {
     let entries = entries.filter(|entry| !entry.is_empty());
     let found = entries.map(|entry| address(entry).ok_or_else(|| wrong(entry)));
     let found = found.collect::<Result<Vec<_>, _>>()?;
-    match found.is_empty() {
-        true => Err(wrong(list)),
-        false => Ok(found),
+    if found.is_empty() {
+        Err(wrong(list))
+    } else {
+        Ok(found)
     }
 }
 

@@ -56,12 +56,15 @@ pub fn parse(bytes: &[u8]) -> Result<Vec<Property>, (usize, &'static str)> {
             last = lines.next().map_or("", |(next, _)| next);
             whole.push_str(last);
         }
-        let read = |text: &str| match is_literal {
-            true => Ok(text.to_owned()),
-            false => unescape(text).ok_or((
-                line,
-                "\\u needs four hexadecimal digits. Write a backslash as \\\\",
-            )),
+        let read = |text: &str| {
+            if is_literal {
+                Ok(text.to_owned())
+            } else {
+                unescape(text).ok_or((
+                    line,
+                    "\\u needs four hexadecimal digits. Write a backslash as \\\\",
+                ))
+            }
         };
         let (key, value) = split(&whole);
         let (key, value) = (read(key)?, Secret::new(read(value)?.trim()));

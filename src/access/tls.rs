@@ -100,9 +100,10 @@ fn checks(settings: &Settings) -> Result<Checks, ConfigError> {
     }
     let key = "ssl.endpoint.identification.algorithm";
     let is_none = settings.choice(key, &["https", "none"])? == Some("none");
-    Ok(match is_none || settings.raw(key) == Some("") {
-        true => Checks::AllButHost,
-        false => Checks::Everything,
+    Ok(if is_none || settings.raw(key) == Some("") {
+        Checks::AllButHost
+    } else {
+        Checks::Everything
     })
 }
 
@@ -121,9 +122,10 @@ fn trusted(settings: &Settings) -> Result<Vec<CertificateDer<'static>>, ConfigEr
         let Some(value) = settings.get(key).filter(|value| *value != "probe") else {
             continue;
         };
-        let found = match key.ends_with(".location") && settings.path(value).is_dir() {
-            true => in_directory(&settings.path(value)),
-            false => store(settings, key, value, Password::Truststore)?.certificates,
+        let found = if key.ends_with(".location") && settings.path(value).is_dir() {
+            in_directory(&settings.path(value))
+        } else {
+            store(settings, key, value, Password::Truststore)?.certificates
         };
         if found.is_empty() {
             return Err(settings.wrong(key, "it holds no certificate"));
@@ -163,9 +165,10 @@ fn store(
     value: &str,
     password: Password,
 ) -> Result<Store, ConfigError> {
-    let (name, bytes) = match key.ends_with(".location") {
-        true => (shown(value), read_file(&settings.path(value))),
-        false => ("the PEM text".to_owned(), Ok(value.as_bytes().to_vec())),
+    let (name, bytes) = if key.ends_with(".location") {
+        (shown(value), read_file(&settings.path(value)))
+    } else {
+        ("the PEM text".to_owned(), Ok(value.as_bytes().to_vec()))
     };
     let bytes =
         bytes.map_err(|error| settings.wrong(key, format!("cannot read {name}: {error}")))?;

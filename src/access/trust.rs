@@ -77,9 +77,10 @@ impl Trust {
         // A broker's own certificate in the truststore vouches for that broker alone.
         let is_authority = |der: &&CertificateDer| parse(der).is_ok_and(|one| one.is_authority);
         let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(match own.is_empty() {
-            true => rustls_native_certs::load_native_certs().certs,
-            false => own.iter().filter(is_authority).cloned().collect(),
+        roots.add_parsable_certificates(if own.is_empty() {
+            rustls_native_certs::load_native_certs().certs
+        } else {
+            own.iter().filter(is_authority).cloned().collect()
         });
         Trust {
             roots,
@@ -106,9 +107,10 @@ impl Trust {
         });
         let unknown = Distrust::UnknownIssuer {
             issuer: common_name(leaf.issuer).unwrap_or_default(),
-            among: match self.own.is_empty() {
-                true => "this system's certificate authorities",
-                false => "the configured CA certificates",
+            among: if self.own.is_empty() {
+                "this system's certificate authorities"
+            } else {
+                "the configured CA certificates"
             },
         };
         verified.map_err(|error| match error {
@@ -169,9 +171,10 @@ impl Trust {
             names.push(name);
         }
         names.extend(leaf.addresses.iter().map(ToString::to_string));
-        Err(Distrust::OtherName(match names.is_empty() {
-            true => "no host".to_owned(),
-            false => format!("{} only", names.join(", ")),
+        Err(Distrust::OtherName(if names.is_empty() {
+            "no host".to_owned()
+        } else {
+            format!("{} only", names.join(", "))
         }))
     }
 }
@@ -210,9 +213,10 @@ impl ServerCertVerifier for Trust {
             one.public_key_alg_id().as_ref() == leaf.key_algorithm
                 && (one.verify_signature(leaf.key, message, signed.signature())).is_ok()
         });
-        match is_valid {
-            true => Ok(HandshakeSignatureValid::assertion()),
-            false => Err(CertificateError::BadSignature.into()),
+        if is_valid {
+            Ok(HandshakeSignatureValid::assertion())
+        } else {
+            Err(CertificateError::BadSignature.into())
         }
     }
 
@@ -243,9 +247,10 @@ fn check_dates(leaf: &Certificate, now: Timestamp) -> Result<(), Distrust> {
     if now < leaf.not_before {
         return Err(Distrust::NotYetValid(leaf.not_before));
     }
-    match now > leaf.not_after {
-        true => Err(Distrust::Expired(leaf.not_after)),
-        false => Ok(()),
+    if now > leaf.not_after {
+        Err(Distrust::Expired(leaf.not_after))
+    } else {
+        Ok(())
     }
 }
 

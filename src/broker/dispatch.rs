@@ -24,9 +24,10 @@ const MAX_ENTRIES: usize = 100_000;
 /// # Errors
 /// It does: its connection is to be closed.
 pub(super) fn check_entries(entries: usize) -> Result<(), NoAnswer> {
-    match entries > MAX_ENTRIES {
-        true => Err(NoAnswer::TooMany(entries)),
-        false => Ok(()),
+    if entries > MAX_ENTRIES {
+        Err(NoAnswer::TooMany(entries))
+    } else {
+        Ok(())
     }
 }
 

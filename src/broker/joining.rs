@@ -241,9 +241,10 @@ impl Joining {
             let of_last = join.who.client == ClientKnows::LeaderAdds;
             let ended = join.who.producer == marker.producer
                 && !(of_last && join.who.epoch == marker.epoch);
-            let error = match join.who.epoch < marker.epoch {
-                true => ErrorCode::InvalidProducerEpoch,
-                false => ErrorCode::InvalidTxnState,
+            let error = if join.who.epoch < marker.epoch {
+                ErrorCode::InvalidProducerEpoch
+            } else {
+                ErrorCode::InvalidTxnState
             };
             if let Some(verdict) = join.verdicts.get_mut(&key).filter(|_| ended) {
                 *verdict = Verdict::MayNot(error);
@@ -266,9 +267,10 @@ impl Broker {
         let connection = asked.connection;
         if let Some(join) = self.joining.by_connection.get(&connection) {
             let waits = join.stage != Stage::Answered && asked.patience.get().is_some();
-            return match waits {
-                true => None,
-                false => self.joining.end(connection),
+            return if waits {
+                None
+            } else {
+                self.joining.end(connection)
             };
         }
         let verifies = self.node.flag("transaction.partition.verification.enable");

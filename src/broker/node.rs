@@ -128,9 +128,10 @@ impl Node {
         let written = header.encode(&mut writer).and_then(|()| body(&mut writer));
         written.expect("what a broker asks fits its own protocol");
         let frame = writer.finish_frame();
-        match to == self.config.id {
-            true => self.itself.ask(lane, &frame),
-            false => self.effects.push(Effect::Send { to, lane, frame }),
+        if to == self.config.id {
+            self.itself.ask(lane, &frame)
+        } else {
+            self.effects.push(Effect::Send { to, lane, frame })
         }
     }
 

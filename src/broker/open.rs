@@ -48,9 +48,10 @@ fn decided(config: &BrokerConfig, dir: &Path) -> Vec<(&'static str, String)> {
         let address = listener.advertised_address(broker)?;
         Some(format!("{}://{address}", listener.name))
     });
-    let roles = match config.voters.contains(&config.id) {
-        true => "broker,controller",
-        false => "broker",
+    let roles = if config.voters.contains(&config.id) {
+        "broker,controller"
+    } else {
+        "broker"
     };
     let mut decided = vec![
         ("broker.id", id.clone()),
@@ -78,9 +79,10 @@ fn decided(config: &BrokerConfig, dir: &Path) -> Vec<(&'static str, String)> {
 
 /// A voter has promised to keep its metadata log; any other broker may fetch it again.
 fn may_be_lost(config: &BrokerConfig) -> MayBeLost {
-    match config.voters.contains(&config.id) {
-        true => MayBeLost::No,
-        false => MayBeLost::Yes,
+    if config.voters.contains(&config.id) {
+        MayBeLost::No
+    } else {
+        MayBeLost::Yes
     }
 }
 
@@ -211,18 +213,16 @@ impl Broker {
     }
 
     fn tell_of_start(&mut self, clean: bool, fresh: bool) {
-        let how = match clean {
-            true => "Clean stop",
-            false => "No clean stop",
-        };
+        let how = if clean { "Clean stop" } else { "No clean stop" };
         let opened = &self.replicas.opened;
         let (logs, recovered_bytes) = (opened.logs, opened.checked_bytes);
-        self.shown.recovery = match fresh {
-            true => "A new directory: nothing to check.".to_owned(),
-            false => format!(
+        self.shown.recovery = if fresh {
+            "A new directory: nothing to check.".to_owned()
+        } else {
+            format!(
                 "{how}: {logs} logs opened, {recovered_bytes} bytes checked, {} bytes cut.",
                 opened.cut_bytes
-            ),
+            )
         };
         self.node.note(EventKind::BrokerStarted {
             port: self.node.config.between_brokers().address.port(),

@@ -261,9 +261,10 @@ impl Broker {
     /// Gives up what takes too long.
     pub(super) fn give_up_overdue(&mut self, now: Time) {
         for (to, lane) in self.node.peers.overdue(now) {
-            match to == self.node.config.id {
-                true => self.stop_asking_itself(now, lane),
-                false => self.node.effects.push(Effect::Hangup { to, lane }),
+            if to == self.node.config.id {
+                self.stop_asking_itself(now, lane)
+            } else {
+                self.node.effects.push(Effect::Hangup { to, lane })
             }
             self.lose_lane(now, to, lane);
         }

@@ -580,8 +580,9 @@ pub fn begin(dir: &Path, ask: &Ask) -> Result<BufReader<LocalClient>, CtlError> 
 pub fn next_line(answer: &mut BufReader<LocalClient>) -> Result<String, CtlError> {
     let mut line = String::new();
     answer.read_line(&mut line).map_err(CtlError::Silent)?;
-    match line.is_empty() {
-        true => Err(CtlError::Silent(std::io::ErrorKind::UnexpectedEof.into())),
-        false => Ok(line),
+    if line.is_empty() {
+        Err(CtlError::Silent(std::io::ErrorKind::UnexpectedEof.into()))
+    } else {
+        Ok(line)
     }
 }

@@ -43,9 +43,10 @@ struct Told {
 /// Prints the events of a snapshot that were asked for, oldest first.
 pub fn print(snapshot: &str, arguments: EventsArguments) -> Result<(), CtlError> {
     let told: Told = serde_json::from_str(snapshot).map_err(CtlError::Strange)?;
-    let form = match arguments.json {
-        true => EventForm::JsonLines,
-        false => EventForm::Text,
+    let form = if arguments.json {
+        EventForm::JsonLines
+    } else {
+        EventForm::Text
     };
     let filter = filter(arguments);
     for event in told.events.iter().filter(|event| filter.takes(event)) {

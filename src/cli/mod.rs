@@ -167,9 +167,12 @@ fn without(command: Command, hidden: &[&str]) -> Command {
     let command = below.iter().fold(command, |command, name| {
         command.mut_subcommand(name, |below| without(below, hidden))
     });
-    command.mut_args(|arg| match hidden.contains(&arg.get_id().as_str()) {
-        true => arg.hide(true),
-        false => arg,
+    command.mut_args(|arg| {
+        if hidden.contains(&arg.get_id().as_str()) {
+            arg.hide(true)
+        } else {
+            arg
+        }
     })
 }
 

@@ -100,9 +100,10 @@ impl Options {
         let environment = self.environment(&file)?;
         let one = environment.is_of_one_broker().then_some(1);
         let settings = environment.settings.into_iter().chain(file.settings);
-        let data_dir = match self.ephemeral {
-            true => None,
-            false => Some(self.directory()?),
+        let data_dir = if self.ephemeral {
+            None
+        } else {
+            Some(self.directory()?)
         };
         Ok(ClusterConfig {
             data_dir,

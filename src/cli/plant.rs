@@ -43,9 +43,10 @@ fn row(name: &str) -> Result<PlantRow, String> {
 pub fn run(arguments: &Plants) -> ExitCode {
     // Panics are findings, told with their seed.
     std::panic::set_hook(Box::new(|_| {}));
-    let rows = match arguments.bugs.is_empty() {
-        true => PLANTS.to_vec(),
-        false => arguments.bugs.clone(),
+    let rows = if arguments.bugs.is_empty() {
+        PLANTS.to_vec()
+    } else {
+        arguments.bugs.clone()
     };
     let asked = rows.into_iter().map(|row| PlantRow {
         profile: arguments
@@ -59,9 +60,10 @@ pub fn run(arguments: &Plants) -> ExitCode {
         Some(seed) => trace(&rows[0], seed),
         None => catch_all(&rows, arguments.jobs),
     };
-    match fine {
-        true => ExitCode::SUCCESS,
-        false => ExitCode::FAILURE,
+    if fine {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
     }
 }
 

@@ -166,9 +166,10 @@ pub fn run(dir: &Path, arguments: ProduceArguments) -> Result<(), CtlError> {
         }
         None => order(dir, of_one_record(arguments)),
         Some(file) if file.as_os_str() == "-" => {
-            let limit = match arguments.dry_run {
-                true => SAMPLE_BYTES as u64 + 1,
-                false => u64::MAX,
+            let limit = if arguments.dry_run {
+                SAMPLE_BYTES as u64 + 1
+            } else {
+                u64::MAX
             };
             let received = Received::new(limit).map_err(|error| {
                 CtlError::Usage(format!("standard input could not be kept: {error}"))
@@ -334,9 +335,10 @@ fn choose(mut columns: Vec<Column>, chosen: &[(&str, ColumnUse)]) -> Result<Vec<
                 ColumnUse::Member
             }
             (found, None) if is_chosen(found) && is_alone(found) => {
-                match is_chosen(ColumnUse::Value) {
-                    true => ColumnUse::Ignored,
-                    false => ColumnUse::Member,
+                if is_chosen(ColumnUse::Value) {
+                    ColumnUse::Ignored
+                } else {
+                    ColumnUse::Member
                 }
             }
             (found, None) => found,

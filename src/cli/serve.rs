@@ -95,9 +95,10 @@ fn warn_in_red(sentence: &str) {
     // Listeners have the names that a start file gives them.
     let sentence = one_line(sentence);
     let plain = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
-    match shows_colours() && !plain {
-        true => eprintln!("\x1b[31m{sentence}\x1b[0m"),
-        false => eprintln!("{sentence}"),
+    if shows_colours() && !plain {
+        eprintln!("\x1b[31m{sentence}\x1b[0m")
+    } else {
+        eprintln!("{sentence}")
     }
 }
 

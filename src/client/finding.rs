@@ -26,9 +26,10 @@ pub(super) fn question(what: Coordinated, name: &str, version: i16) -> FindCoord
         key_type: what as i8,
         ..FindCoordinatorRequest::default()
     };
-    match version >= FIRST_BATCHED {
-        true => request.coordinator_keys.push(name),
-        false => request.key = name,
+    if version >= FIRST_BATCHED {
+        request.coordinator_keys.push(name)
+    } else {
+        request.key = name
     }
     request
 }

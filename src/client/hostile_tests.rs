@@ -262,9 +262,10 @@ proptest! {
         moves in proptest::collection::vec(any_move(), 0..30),
         committed: bool,
     ) {
-        let isolation = match committed {
-            true => Isolation::ReadCommitted,
-            false => Isolation::ReadUncommitted,
+        let isolation = if committed {
+            Isolation::ReadCommitted
+        } else {
+            Isolation::ReadUncommitted
         };
         let consumer = Consumer::new(ConsumerConfig::new(links()));
         let mut consumer = consumer.with_isolation(isolation);

@@ -334,9 +334,10 @@ impl Scripted {
                 };
                 let stable = self.coordinator.last_stable(&name, asked.partition, end);
                 let committed = request.isolation_level == 1;
-                let limit = match committed && !self.coordinator.leaks {
-                    true => stable,
-                    false => end,
+                let limit = if committed && !self.coordinator.leaks {
+                    stable
+                } else {
+                    end
                 };
                 let wanted = |b: &&Vec<u8>| {
                     let last = BatchHeader::parse(b).unwrap().last_offset().0;

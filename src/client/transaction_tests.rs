@@ -381,14 +381,13 @@ fn a_group_goes_on_from_the_offsets_of_committed_transactions_alone() {
     for (at, commits, committed) in [(5, false, None), (7, true, Some(7)), (9, false, Some(7))] {
         producer.begin().unwrap();
         producer.send_offsets(rig.now, &group, offset(at)).unwrap();
-        match commits {
-            true => producer.commit().unwrap(),
-            false => {
-                let sent = |p: &mut Producer| p.coordinator_trouble().is_empty().then_some(());
-                rig.carry_all_out(&mut producer);
-                rig.run(&mut producer, sent);
-                producer.abort().unwrap();
-            }
+        if commits {
+            producer.commit().unwrap()
+        } else {
+            let sent = |p: &mut Producer| p.coordinator_trouble().is_empty().then_some(());
+            rig.carry_all_out(&mut producer);
+            rig.run(&mut producer, sent);
+            producer.abort().unwrap();
         }
         end(&mut rig, &mut producer);
         let found = rig.cluster.group.committed.get(&("t".to_owned(), 1));
@@ -434,9 +433,10 @@ fn a_transaction_that_nobody_heard_of_ends_without_its_coordinator() {
     let (mut rig, mut producer) = ready();
     for commits in [true, false] {
         producer.begin().unwrap();
-        let ended = match commits {
-            true => producer.commit().map(|()| TransactionEvent::Committed),
-            false => producer.abort().map(|()| TransactionEvent::Aborted),
+        let ended = if commits {
+            producer.commit().map(|()| TransactionEvent::Committed)
+        } else {
+            producer.abort().map(|()| TransactionEvent::Aborted)
         };
         assert_eq!(end(&mut rig, &mut producer), ended.unwrap());
     }
@@ -518,9 +518,10 @@ fn a_coordinator_that_refuses_ends_the_producer_and_says_what_is_unknown() {
     ] {
         let (mut rig, mut producer) = ready();
         write(&mut rig, &mut producer, 0..1);
-        let errors = match lost {
-            true => vec![ErrorCode::CoordinatorNotAvailable, error],
-            false => vec![error],
+        let errors = if lost {
+            vec![ErrorCode::CoordinatorNotAvailable, error]
+        } else {
+            vec![error]
         };
         let coordinator = &mut rig.cluster.coordinator;
         coordinator.fail_next(ApiKey::EndTxn, &errors);

@@ -44,9 +44,10 @@ pub fn remove(dir: &Path) {
             continue;
         }
         let path = entry.path();
-        let _ = match entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-            true => patiently(|| fs::remove_dir_all(exact(&path))),
-            false => patiently(|| fs::remove_file(exact(&path))),
+        let _ = if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+            patiently(|| fs::remove_dir_all(exact(&path)))
+        } else {
+            patiently(|| fs::remove_file(exact(&path)))
         };
     }
     let _ = patiently(|| fs::remove_dir_all(exact(dir)));

@@ -118,9 +118,10 @@ pub fn start(
     let identity = Identity::load_or_create(&mut RealDisk::default(), &home.dir, new_cluster_id)?;
     let roster = roster(&home.dir, &config)?;
     let count = u16::try_from(roster.brokers.len()).unwrap_or(u16::MAX);
-    let had = match choice == PortChoice::Last {
-        true => Ports::load(&mut RealDisk::default(), &home.dir)?,
-        false => Ports::default(),
+    let had = if choice == PortChoice::Last {
+        Ports::load(&mut RealDisk::default(), &home.dir)?
+    } else {
+        Ports::default()
     };
     plan.check_ports(&roster.brokers).map_err(refused)?;
     let opened = ports::open(&plan, &roster.brokers, &had)?;

@@ -81,8 +81,9 @@ pub(super) fn spans<'a>(
 
 /// How a transaction ended.
 pub fn outcome(committed: bool) -> TransactionOutcome {
-    match committed {
-        true => TransactionOutcome::Committed,
-        false => TransactionOutcome::Aborted,
+    if committed {
+        TransactionOutcome::Committed
+    } else {
+        TransactionOutcome::Aborted
     }
 }

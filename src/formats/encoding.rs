@@ -39,9 +39,10 @@ pub fn find(
     if let Some(wide) = unmarked_wide(beginning) {
         return Ok((wide, None));
     }
-    match is_utf8 {
-        true => Ok((UTF_8, None)),
-        false => guess(beginning, is_whole),
+    if is_utf8 {
+        Ok((UTF_8, None))
+    } else {
+        guess(beginning, is_whole)
     }
 }
 
@@ -123,9 +124,10 @@ fn guess(beginning: &[u8], is_whole: bool) -> Result<(&'static Encoding, Option<
     let (encoding, is_likely) = detector.guess_assess(None, false);
     let (text, _) = encoding.decode_without_bom_handling(beginning);
     // The last character may be cut.
-    let text = match is_whole {
-        true => &*text,
-        false => text.trim_end_matches('\u{fffd}'),
+    let text = if is_whole {
+        &*text
+    } else {
+        text.trim_end_matches('\u{fffd}')
     };
     let word = text
         .split(|c: char| c.is_whitespace() || ",;|\"".contains(c))

@@ -166,9 +166,10 @@ impl Rule {
         let tag = hmac::sign(&self.secret, bytes);
         let first = tag.as_ref().first_chunk().expect("SHA-256 has 32 bytes");
         let number = u64::from_be_bytes(*first);
-        match is_number || bytes.iter().all(u8::is_ascii_digit) {
-            true => (FIRST_NUMBER + number % (9 * FIRST_NUMBER)).to_string(),
-            false => format!("{number:016x}"),
+        if is_number || bytes.iter().all(u8::is_ascii_digit) {
+            (FIRST_NUMBER + number % (9 * FIRST_NUMBER)).to_string()
+        } else {
+            format!("{number:016x}")
         }
     }
 }

@@ -195,9 +195,10 @@ pub fn check(text: &str, line: u64) -> Result<(), Wrong> {
     let checked = serde_json::from_str::<IgnoredAny>(text).map(|_| ());
     // Halves of surrogate pairs pass where nothing is built.
     let has_surrogates = text.contains("\\ud") || text.contains("\\uD");
-    let checked = match has_surrogates {
-        true => checked.and_then(|()| serde_json::from_str::<serde_json::Value>(text).map(|_| ())),
-        false => checked,
+    let checked = if has_surrogates {
+        checked.and_then(|()| serde_json::from_str::<serde_json::Value>(text).map(|_| ()))
+    } else {
+        checked
     };
     checked.map_err(|error| in_words(&error, text, line))
 }
@@ -207,9 +208,10 @@ fn in_words(error: &serde_json::Error, text: &str, line: u64) -> Wrong {
     let message = message.split(" at line ").next().unwrap_or_default();
     let number = error.line().max(1);
     let on_line = text.lines().nth(number - 1).unwrap_or(text);
-    let why = match error.is_eof() {
-        true => "is not complete JSON: a bracket or quote is missing".to_owned(),
-        false => format!("is not JSON: {message}, character {}", error.column()),
+    let why = if error.is_eof() {
+        "is not complete JSON: a bracket or quote is missing".to_owned()
+    } else {
+        format!("is not JSON: {message}, character {}", error.column())
     };
     // Of a long line, the part that the error is about.
     let start = on_line.floor_char_boundary(error.column().saturating_sub(EXCERPT_CHARS / 2));

@@ -89,9 +89,10 @@ pub fn written(value: Option<&[u8]>) -> String {
         return format!("{NOT_PLAIN}{{\"base64\":\"{}\"}}", STANDARD.encode(bytes));
     };
     let has_control = text.chars().any(|c| c.is_control() && c != '\t');
-    match has_control || text.trim().is_empty() || text.starts_with('\u{feff}') {
-        true => format!("{NOT_PLAIN}{}", json::quoted(text)),
-        false => text.to_owned(),
+    if has_control || text.trim().is_empty() || text.starts_with('\u{feff}') {
+        format!("{NOT_PLAIN}{}", json::quoted(text))
+    } else {
+        text.to_owned()
     }
 }
 

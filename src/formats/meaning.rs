@@ -130,9 +130,10 @@ impl Meaning {
 
     /// A member that the file's beginning did not have.
     fn unexpected(&self, name: &str, cell: Cell<'_>) -> Result<Part, Wrong> {
-        let is = match self.has_value {
-            false => Some(ColumnUse::Member),
-            true => names::of_name(name),
+        let is = if self.has_value {
+            names::of_name(name)
+        } else {
+            Some(ColumnUse::Member)
         };
         let Some(is) = is else {
             let remedy = "correct its name, or choose what each member becomes";
@@ -155,9 +156,10 @@ pub struct Draft<'a> {
 impl Draft<'_> {
     pub fn field(&mut self, at: usize, text: &str) -> Result<(), Wrong> {
         let part = &self.meaning.parts[at];
-        match part.is_unnamed && text.is_empty() {
-            true => Ok(()),
-            false => self.put(part, Cell::Text(text)),
+        if part.is_unnamed && text.is_empty() {
+            Ok(())
+        } else {
+            self.put(part, Cell::Text(text))
         }
     }
 
@@ -271,9 +273,10 @@ impl Draft<'_> {
         if names::has_all_headers(&part.name) {
             return self.all_headers(part, cell);
         }
-        let value = match part.is_base64 {
-            true => cell.bytes().map(|text| decoded(&text)).transpose()?,
-            false => cell.bytes(),
+        let value = if part.is_base64 {
+            cell.bytes().map(|text| decoded(&text)).transpose()?
+        } else {
+            cell.bytes()
         };
         let name = part.name.trim_end_matches(names::BASE64);
         if value.is_some() || matches!(cell, Cell::Json(_)) {
@@ -306,9 +309,10 @@ impl Draft<'_> {
         }
         for (name, value) in pairs {
             let (name, value) = (name.into_bytes(), json::payload(value));
-            self.record.headers.push(match part.is_base64 {
-                true => (decoded(&name)?, value.map(|v| decoded(&v)).transpose()?),
-                false => (name, value),
+            self.record.headers.push(if part.is_base64 {
+                (decoded(&name)?, value.map(|v| decoded(&v)).transpose()?)
+            } else {
+                (name, value)
             });
         }
         Ok(())

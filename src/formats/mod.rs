@@ -102,9 +102,10 @@ impl fmt::Display for Wrong {
             write!(f, "`{}` ", self.found)?;
         }
         f.write_str(&self.why)?;
-        match self.remedy.is_empty() {
-            true => Ok(()),
-            false => write!(f, "; {}", self.remedy),
+        if self.remedy.is_empty() {
+            Ok(())
+        } else {
+            write!(f, "; {}", self.remedy)
         }
     }
 }
@@ -120,9 +121,10 @@ fn excerpt(text: &str) -> String {
             shown.push('…');
             break;
         }
-        match character.is_control() {
-            true => shown.extend(character.escape_default()),
-            false => shown.push(character),
+        if character.is_control() {
+            shown.extend(character.escape_default())
+        } else {
+            shown.push(character)
         }
     }
     shown

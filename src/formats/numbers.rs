@@ -30,16 +30,18 @@ fn decimals(digits: &str) -> Decimals {
     };
     if marks.len() > 1 {
         // The last mark differs from those between thousands, or it is one of them.
-        return match marks[0].1 == last {
-            true => Decimals::None,
-            false => Decimals::After(at),
+        return if marks[0].1 == last {
+            Decimals::None
+        } else {
+            Decimals::After(at)
         };
     }
     let (before, after) = (&digits[..at], &digits[at + 1..]);
     let is_open = after.len() == 3 && (1..4).contains(&before.len()) && !before.starts_with('0');
-    match is_open {
-        true => Decimals::Open(at),
-        false => Decimals::After(at),
+    if is_open {
+        Decimals::Open(at)
+    } else {
+        Decimals::After(at)
     }
 }
 

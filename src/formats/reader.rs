@@ -181,9 +181,10 @@ impl Stream {
             if let Some(wrong) = self.malformed.take() {
                 return Some(Err(wrong.at(self.source.line())));
             }
-            return match self.is_finished && !self.is_malformed {
-                true => self.source.finish(),
-                false => None,
+            return if self.is_finished && !self.is_malformed {
+                self.source.finish()
+            } else {
+                None
             };
         }
     }
@@ -371,14 +372,13 @@ fn of_json((line, text): (u64, String), meaning: &Meaning) -> Result<FileRecord,
     json::check(&text, line)?;
     let text = text.trim();
     let mut draft = meaning.draft(line);
-    match text.starts_with('{') {
-        true => {
-            for (at, (name, value)) in json::members(text).into_iter().enumerate() {
-                let member = draft.member(at, &name, value);
-                member.map_err(|wrong| wrong.at(line))?;
-            }
+    if text.starts_with('{') {
+        for (at, (name, value)) in json::members(text).into_iter().enumerate() {
+            let member = draft.member(at, &name, value);
+            member.map_err(|wrong| wrong.at(line))?;
         }
-        false => draft.value(text),
+    } else {
+        draft.value(text)
     }
     draft.finish()
 }

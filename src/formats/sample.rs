@@ -144,9 +144,10 @@ fn json_format(text: &str) -> FileFormat {
         return FileFormat::JsonLines;
     }
     let (used, first) = Values::new(false).read(text);
-    match first.is_some() && !text[used..].trim().is_empty() {
-        true => FileFormat::JsonLines,
-        false => FileFormat::JsonArray,
+    if first.is_some() && !text[used..].trim().is_empty() {
+        FileFormat::JsonLines
+    } else {
+        FileFormat::JsonArray
     }
 }
 
@@ -375,9 +376,10 @@ fn of_json(text: &str, is_whole: bool, mut reading: FileReading) -> Result<Found
     let meaning = columns.meaning(&mut reading, numbers, &mut notes)?;
     reading.has_header = Some(false);
     reading.separator = reading.separator.or(Some(','));
-    let source = match is_per_line {
-        true => Source::JsonLines(Lines::new(text), meaning),
-        false => Source::Json(Values::new(is_array), meaning),
+    let source = if is_per_line {
+        Source::JsonLines(Lines::new(text), meaning)
+    } else {
+        Source::Json(Values::new(is_array), meaning)
     };
     let first = |fields: &Vec<String>| fields.iter().take(EXAMPLES).cloned().collect();
     Ok(Found {

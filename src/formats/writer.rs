@@ -109,9 +109,10 @@ impl RecordWriter {
     fn quoted(&self, field: String) -> String {
         let needs = |c: char| "\",;|\t\r\n".contains(c) || c == self.separator;
         let has_edge = |c: char| c.is_whitespace() || c.is_control();
-        match field.contains(needs) || field.starts_with(has_edge) || field.ends_with(has_edge) {
-            true => format!("\"{}\"", field.replace('"', "\"\"")),
-            false => field,
+        if field.contains(needs) || field.starts_with(has_edge) || field.ends_with(has_edge) {
+            format!("\"{}\"", field.replace('"', "\"\""))
+        } else {
+            field
         }
     }
 }
@@ -137,9 +138,10 @@ fn cell(bytes: Option<&[u8]>) -> (String, String) {
 /// A moment as text; as a number where the calendar ends.
 fn moment(ms: i64) -> String {
     let iso = Time::from_ms(ms).iso().to_string();
-    match Time::from_iso(&iso) == Some(Time::from_ms(ms)) {
-        true => iso,
-        false => format!("ms {ms}"),
+    if Time::from_iso(&iso) == Some(Time::from_ms(ms)) {
+        iso
+    } else {
+        format!("ms {ms}")
     }
 }
 

@@ -101,9 +101,10 @@ impl<'a> Offer<'a> {
         let mut texts = names
             .chain(self.instance())
             .chain([&*self.request.protocol_type]);
-        match texts.any(|text| text.len() > MAX_TEXT_BYTES) {
-            true => Err(Refusal::InvalidRequest("a name is longer than 32767 bytes")),
-            false => Ok(()),
+        if texts.any(|text| text.len() > MAX_TEXT_BYTES) {
+            Err(Refusal::InvalidRequest("a name is longer than 32767 bytes"))
+        } else {
+            Ok(())
         }
     }
 
@@ -298,9 +299,10 @@ impl ClassicGroup {
         member.protocols.clone_from(&offer.protocols);
         member.session_timeout_ms = offer.request.session_timeout_ms;
         member.rebalance_timeout_ms = offer.rebalance_timeout_ms();
-        let what = match same {
-            true => "joins again",
-            false => "has another subscription",
+        let what = if same {
+            "joins again"
+        } else {
+            "has another subscription"
         };
         self.rebalance(scope, offer.why(what, id));
         Ok(())
@@ -322,9 +324,10 @@ impl ClassicGroup {
             leader: self.leader.clone().unwrap_or_default(),
             member_id: id.to_owned(),
             skip_assignment: false,
-            members: match leads {
-                true => self.members.iter().map(member).collect(),
-                false => Vec::new(),
+            members: if leads {
+                self.members.iter().map(member).collect()
+            } else {
+                Vec::new()
             },
         }
     }

@@ -33,9 +33,10 @@ impl ClassicGroup {
             Some(instance) => {
                 let current = self.by_instance(instance).ok_or(Refusal::UnknownMember)?;
                 // A tool that removes a static member need not know its member id.
-                match leaver.member_id.is_empty() || leaver.member_id == current {
-                    true => current.to_owned(),
-                    false => return Err(Refusal::FencedInstance),
+                if leaver.member_id.is_empty() || leaver.member_id == current {
+                    current.to_owned()
+                } else {
+                    return Err(Refusal::FencedInstance);
                 }
             }
             None => leaver.member_id.clone(),
@@ -86,10 +87,11 @@ impl ClassicGroup {
         };
         let waits = member.awaits_join.is_some() || member.awaits_sync.is_some();
         let too_new = member.new_until.is_some_and(|until| until <= scope.now);
-        let until = match waits && !too_new {
+        let until = if waits && !too_new {
             // Its request is here: it will be heard of when that is answered.
-            true => super::after(scope.now, member.session_timeout_ms.max(1)),
-            false => member.session_until,
+            super::after(scope.now, member.session_timeout_ms.max(1))
+        } else {
+            member.session_until
         };
         if until > scope.now {
             return scope.set(until, Alarm::Session(id.to_owned()));

@@ -35,9 +35,10 @@ impl ClassicGroup {
         let delay_ms = scope.config.initial_rebalance_delay_ms.min(timeout_ms);
         let first = self.state == ClassicState::Empty;
         let delayed = first && delay_ms > 0;
-        let until = match delayed {
-            true => after(scope.now, delay_ms),
-            false => after(scope.now, timeout_ms),
+        let until = if delayed {
+            after(scope.now, delay_ms)
+        } else {
+            after(scope.now, timeout_ms)
         };
         self.initial = delayed.then(|| Initial {
             latest: after(scope.now, timeout_ms),

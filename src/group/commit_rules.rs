@@ -118,9 +118,10 @@ impl ConsumerGroup {
             member.current.since.get(&(topic.id, one.partition))
         };
         let own = |one: &CommitOne| own_since(one).is_some_and(|epoch| *epoch <= by.epoch);
-        match by.epoch < member.current.epoch && offsets.all(own) {
-            true => Ok(()),
-            false => self.is_in(by.member_id, by.epoch),
+        if by.epoch < member.current.epoch && offsets.all(own) {
+            Ok(())
+        } else {
+            self.is_in(by.member_id, by.epoch)
         }
     }
 
@@ -175,9 +176,10 @@ impl ClassicGroup {
             return Ok(());
         }
         self.known(by.member_id, by.instance)?;
-        match by.epoch == self.generation {
-            true => Ok(()),
-            false => Err(Refusal::IllegalGeneration),
+        if by.epoch == self.generation {
+            Ok(())
+        } else {
+            Err(Refusal::IllegalGeneration)
         }
     }
 }

@@ -89,9 +89,10 @@ impl Shard {
         }
         let seat = group.classic_seat(caller, offer)?;
         let new = seat.replaces.is_none() && !group.members().contains_key(&seat.id);
-        match new && group.members().len() >= self.config.consumer_max_size {
-            true => Err(Refusal::GroupFull),
-            false => Ok((seat, new)),
+        if new && group.members().len() >= self.config.consumer_max_size {
+            Err(Refusal::GroupFull)
+        } else {
+            Ok((seat, new))
         }
     }
 
@@ -231,9 +232,10 @@ impl ConsumerGroup {
     /// Finds the member a JoinGroup is from, or a place for it.
     fn classic_seat(&self, caller: &Caller, offer: &Offer) -> Result<Seat, Refusal> {
         let said = &offer.request.member_id;
-        let id = match said.is_empty() {
-            true => caller.fresh_id(),
-            false => said.clone(),
+        let id = if said.is_empty() {
+            caller.fresh_id()
+        } else {
+            said.clone()
         };
         let mut sits = self.members().get(&id);
         if let Some(instance) = offer.instance() {
@@ -279,9 +281,10 @@ impl ConsumerGroup {
             return known.then(|| id.clone()).ok_or(Refusal::UnknownMember);
         };
         let (current, _) = self.by_instance(instance).ok_or(Refusal::UnknownMember)?;
-        match id.is_empty() || id == current {
-            true => Ok(current.clone()),
-            false => Err(Refusal::FencedInstance),
+        if id.is_empty() || id == current {
+            Ok(current.clone())
+        } else {
+            Err(Refusal::FencedInstance)
         }
     }
 

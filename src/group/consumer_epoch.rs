@@ -48,10 +48,11 @@ impl Shard {
         let others = matched_others || topics_hash != before;
         let grows = why.is_some() || (others && !undecided);
         if grows || others {
-            let epoch = match grows {
-                true => epoch.wrapping_add(1).max(1),
+            let epoch = if grows {
+                epoch.wrapping_add(1).max(1)
+            } else {
                 // It has grown already and nothing was decided for it yet.
-                false => epoch,
+                epoch
             };
             let epoch = Some(GroupEpoch { epoch, topics_hash });
             self.write_part(turn, name, ConsumerPart::Group(epoch));

@@ -141,9 +141,10 @@ impl Shard {
             None if joins => return Err(Refusal::NotAvailable),
             _ => return Err(Refusal::GroupNotFound),
         };
-        let id = match request.member_id.is_empty() {
-            true => caller.fresh_id(),
-            false => request.member_id.clone(),
+        let id = if request.member_id.is_empty() {
+            caller.fresh_id()
+        } else {
+            request.member_id.clone()
         };
         let seat = group.seat(id, request, owned)?;
         let new = !group.members().contains_key(&seat.id) && seat.replaces.is_none();
@@ -168,9 +169,10 @@ impl Shard {
         let others =
             members.filter(|(id, _)| **id != seat.id && Some(*id) != seat.replaces.as_ref());
         let others: usize = others.map(|(id, m)| id.len() + m.about.bytes()).sum();
-        match others + seat.id.len() + about.bytes() > MAX_GROUP_BYTES {
-            true => Err(Refusal::GroupFull),
-            false => Ok(()),
+        if others + seat.id.len() + about.bytes() > MAX_GROUP_BYTES {
+            Err(Refusal::GroupFull)
+        } else {
+            Ok(())
         }
     }
 
@@ -376,9 +378,10 @@ impl ConsumerMember {
         let lost = said == current.previous_epoch
             && said < current.epoch
             && owned.is_some_and(|owned| owned.is_within(&current.assigned));
-        match said == current.epoch || lost {
-            true => Ok(()),
-            false => Err(Refusal::FencedMemberEpoch),
+        if said == current.epoch || lost {
+            Ok(())
+        } else {
+            Err(Refusal::FencedMemberEpoch)
         }
     }
 }
@@ -474,8 +477,9 @@ fn validate(
     }
     let wanted = request.server_assignor.as_deref();
     let known = |name: &str| Assignor::named(name).is_some_and(|a| config.assignors.contains(&a));
-    match wanted.is_none_or(known) {
-        true => Ok(()),
-        false => Err(Refusal::UnsupportedAssignor),
+    if wanted.is_none_or(known) {
+        Ok(())
+    } else {
+        Err(Refusal::UnsupportedAssignor)
     }
 }

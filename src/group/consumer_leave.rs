@@ -171,9 +171,10 @@ impl Shard {
             }
             Alarm::Step(id) => {
                 let until = self.clock(name, id).and_then(|clock| clock.step_by);
-                let what = match is_classic {
-                    true => "join again or sync",
-                    false => "give up its partitions",
+                let what = if is_classic {
+                    "join again or sync"
+                } else {
+                    "give up its partitions"
                 };
                 let why = format!("{who} did not {what} in time");
                 (id.clone(), until, why)

@@ -46,9 +46,10 @@ pub(super) fn reconcile(
     }
     let mut state = MemberState::Stable;
     for (topic, index) in target.partitions.without(&assigned).iter() {
-        match is_free(topic, index) {
-            true => assigned.insert(topic, index),
-            false => state = MemberState::UnreleasedPartitions,
+        if is_free(topic, index) {
+            assigned.insert(topic, index)
+        } else {
+            state = MemberState::UnreleasedPartitions
         }
     }
     let next = Current {

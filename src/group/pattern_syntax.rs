@@ -180,9 +180,10 @@ impl Syntax<'_> {
             match self.rest.next()? {
                 flag @ ('i' | 'm' | 's' | 'U') => {
                     named = true;
-                    let (to, from) = match negative {
-                        true => (&mut off, &mut on),
-                        false => (&mut on, &mut off),
+                    let (to, from) = if negative {
+                        (&mut off, &mut on)
+                    } else {
+                        (&mut on, &mut off)
                     };
                     from.remove(&flag);
                     to.insert(flag);
@@ -384,9 +385,10 @@ impl Syntax<'_> {
 
 /// A character that means itself, in a class and outside of one.
 fn quoted(c: char) -> String {
-    match c.is_ascii_alphanumeric() {
-        true => c.to_string(),
-        false => format!("\\x{{{:X}}}", u32::from(c)),
+    if c.is_ascii_alphanumeric() {
+        c.to_string()
+    } else {
+        format!("\\x{{{:X}}}", u32::from(c))
     }
 }
 
@@ -426,9 +428,10 @@ fn unicode_class(name: &str, negative: bool) -> Option<String> {
     // The other syntax does not mind how a name is written.
     let mut capital = true;
     let exact = name.chars().all(|c| {
-        let fits = match capital {
-            true => c.is_ascii_uppercase(),
-            false => c.is_ascii_lowercase() || c == '_',
+        let fits = if capital {
+            c.is_ascii_uppercase()
+        } else {
+            c.is_ascii_lowercase() || c == '_'
         };
         capital = c == '_';
         fits

@@ -188,9 +188,10 @@ pub(super) fn opened_value(
     newest: i16,
 ) -> Result<(i16, Reader), RecordError> {
     let (version, reader) = split_version(value).ok_or(RecordError::Cut)?;
-    match (0..=newest).contains(&version) {
-        true => Ok((version, reader)),
-        false => Err(RecordError::Version { kind, version }),
+    if (0..=newest).contains(&version) {
+        Ok((version, reader))
+    } else {
+        Err(RecordError::Version { kind, version })
     }
 }
 

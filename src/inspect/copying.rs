@@ -60,9 +60,10 @@ impl CopyTopic {
 
 impl fmt::Display for CopyTopic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.from == self.to {
-            true => f.write_str(&self.from),
-            false => write!(f, "{} as {}", self.from, self.to),
+        if self.from == self.to {
+            f.write_str(&self.from)
+        } else {
+            write!(f, "{} as {}", self.from, self.to)
         }
     }
 }

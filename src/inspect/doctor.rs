@@ -362,16 +362,18 @@ fn finding(now: Time, checkup: &Checkup, of: &[&ConnectionSnapshot]) -> Finding 
     }
     let Some(told_at) = checkup.told_at else {
         let silent = checkup.asked.is_empty();
-        return match silent && (checkup.open == 0 || waited(checkup.first_dial.2)) {
-            true => Finding::Silent,
-            false => Finding::NotTold,
+        return if silent && (checkup.open == 0 || waited(checkup.first_dial.2)) {
+            Finding::Silent
+        } else {
+            Finding::NotTold
         };
     };
     // Whoever lists topics asks for Metadata once and leaves; whoever comes again and again wants more.
     let comes_again = of.iter().filter(|c| c.contact.told.is_some()).count() > 2;
-    match waited(told_at) && (checkup.open > 0 || comes_again) {
-        true => Finding::NeverArrived,
-        false => Finding::Looking,
+    if waited(told_at) && (checkup.open > 0 || comes_again) {
+        Finding::NeverArrived
+    } else {
+        Finding::Looking
     }
 }
 
@@ -468,9 +470,10 @@ fn errors(checkup: &Checkup) -> String {
         "It reaches the brokers; requests were answered with errors: {}.",
         failed.join("; ")
     );
-    match checkup.missing.is_empty() {
-        true => said,
-        false => format!("{said} There is no {}.", topics(&checkup.missing)),
+    if checkup.missing.is_empty() {
+        said
+    } else {
+        format!("{said} There is no {}.", topics(&checkup.missing))
     }
 }
 

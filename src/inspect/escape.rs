@@ -44,9 +44,10 @@ pub fn plain_json(json: &str) -> Cow<'_, str> {
 
 /// The text as one word of a command line that is pasted: of PowerShell on Windows, of a POSIX shell elsewhere.
 pub fn shell_word(text: &str) -> String {
-    match cfg!(windows) {
-        true => powershell_word(text),
-        false => posix_word(text),
+    if cfg!(windows) {
+        powershell_word(text)
+    } else {
+        posix_word(text)
     }
 }
 
@@ -122,9 +123,10 @@ fn escaped(
     }
     let mut shown = String::with_capacity(text.len() + 16);
     for c in text.chars() {
-        match acts(c) {
-            true => escape(c, &mut shown),
-            false => shown.push(c),
+        if acts(c) {
+            escape(c, &mut shown)
+        } else {
+            shown.push(c)
         }
     }
     Cow::Owned(shown)

@@ -99,13 +99,13 @@ impl ListenerSnapshot {
     }
 
     fn bootstrap(&self, host: &str, told: bool) -> Way {
-        let port = |port: &ListenerPort| match told {
-            true => port.told,
-            false => port.opened,
-        };
-        let addresses = self.ports.iter().map(|one| match host.contains(':') {
-            true => format!("[{host}]:{}", port(one)),
-            false => format!("{host}:{}", port(one)),
+        let port = |port: &ListenerPort| if told { port.told } else { port.opened };
+        let addresses = self.ports.iter().map(|one| {
+            if host.contains(':') {
+                format!("[{host}]:{}", port(one))
+            } else {
+                format!("{host}:{}", port(one))
+            }
         });
         Way::Bootstrap(addresses.collect::<Vec<_>>().join(","))
     }

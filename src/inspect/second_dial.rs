@@ -39,9 +39,10 @@ pub(super) fn remedy(checkup: &Checkup, listeners: &[ListenerSnapshot]) -> Strin
             );
         }
     };
-    let place = match is_here && !is_loopback(host) {
-        true => ClientPlace::ThisMachine,
-        false => ClientPlace::Container,
+    let place = if is_here && !is_loopback(host) {
+        ClientPlace::ThisMachine
+    } else {
+        ClientPlace::Container
     };
     let others = listeners.iter().filter(|l| l.name != checkup.listener);
     let mut better = others.filter_map(|listener| match listener.way_from(place) {
@@ -51,16 +52,18 @@ pub(super) fn remedy(checkup: &Checkup, listeners: &[ListenerSnapshot]) -> Strin
         )),
         _ => None,
     });
-    let fix = better.next().unwrap_or_else(|| match advertised {
-        true => format!(
+    let fix = better.next().unwrap_or_else(|| if advertised {
+        format!(
             "Correct the host of {} in advertised.listeners, or start klar with --advertise and a host that the client reaches",
             checkup.listener
-        ),
-        false => "Start klar with --advertise host.docker.internal, or another name that the client has for this machine, and dial that".to_owned(),
+        )
+    } else {
+        "Start klar with --advertise host.docker.internal, or another name that the client has for this machine, and dial that".to_owned()
     });
-    match is_here {
-        true => format!("{mistake} {fix}. A port forward must keep the numbers {ports}."),
-        false => format!("{mistake} {fix}."),
+    if is_here {
+        format!("{mistake} {fix}. A port forward must keep the numbers {ports}.")
+    } else {
+        format!("{mistake} {fix}.")
     }
 }
 

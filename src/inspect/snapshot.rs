@@ -92,9 +92,10 @@ impl ClusterSnapshot {
     pub fn log_dir(&self, broker: BrokerId) -> Option<String> {
         let dir = self.data_dir.as_ref()?;
         // The picture may come from another system than this one.
-        let slash = match dir.starts_with('/') || !dir.contains('\\') {
-            true => '/',
-            false => '\\',
+        let slash = if dir.starts_with('/') || !dir.contains('\\') {
+            '/'
+        } else {
+            '\\'
         };
         Some(format!("{dir}{slash}broker-{broker}"))
     }

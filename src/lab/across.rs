@@ -211,9 +211,10 @@ impl Across {
                         continue;
                     }
                     let dir = format!("/d/broker-{id}/{}-{}", topic.name, partition.index);
-                    let log = match is_compacted(topic) {
-                        true => read_records(&seat.disk, Path::new(&dir)),
-                        false => read_log(&seat.disk, Path::new(&dir)),
+                    let log = if is_compacted(topic) {
+                        read_records(&seat.disk, Path::new(&dir))
+                    } else {
+                        read_log(&seat.disk, Path::new(&dir))
                     };
                     match log {
                         Ok(log) => {
@@ -236,10 +237,7 @@ impl Across {
             let compacted = compacted.contains(topic);
             for pair in replicas.windows(2) {
                 let (a, b) = (&pair[0], &pair[1]);
-                let differ = match compacted {
-                    true => differ_in_records,
-                    false => differ,
-                };
+                let differ = if compacted { differ_in_records } else { differ };
                 if let Some(what) = differ((a.1, &a.2), (b.1, &b.2)) {
                     let what = format!("{topic}-{index} on brokers {} and {}: {what}", a.0, b.0);
                     return Some(("D4", what));

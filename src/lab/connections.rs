@@ -261,9 +261,10 @@ impl World {
     fn fate(&mut self, from: End, to: End, stalled: bool) -> Fate {
         use rand::Rng as _;
         let throws = (self.dice.net.random(), self.dice.net.random());
-        match stalled {
-            true => Fate::Lost,
-            false => self.net.links.wire(from, to).fate(throws),
+        if stalled {
+            Fate::Lost
+        } else {
+            self.net.links.wire(from, to).fate(throws)
         }
     }
 

@@ -46,9 +46,10 @@ impl World {
                 self.tally.count("starts");
                 if incarnation > 1 {
                     self.tally
-                        .count(match std::mem::take(&mut seat.stopped_clean) {
-                            true => "start after a clean stop",
-                            false => "start after a kill",
+                        .count(if std::mem::take(&mut seat.stopped_clean) {
+                            "start after a clean stop"
+                        } else {
+                            "start after a kill"
                         });
                 }
                 self.drive(id, |_, _| {});

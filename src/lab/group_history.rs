@@ -49,9 +49,10 @@ impl GroupHistory {
     /// A commit was not answered and its connection is gone: the broker may take it later than those that follow.
     pub fn doubt(&mut self, at: (Group, Place, u32), generation: i32, offset: Offset) {
         let doubtful = self.doubtful.entry(at).or_insert((generation, offset));
-        let least = match doubtful.0 == generation {
-            true => offset.min(doubtful.1),
-            false => offset,
+        let least = if doubtful.0 == generation {
+            offset.min(doubtful.1)
+        } else {
+            offset
         };
         *doubtful = (generation, least);
         if let Some(accepted) = self.accepted.get_mut(&at) {

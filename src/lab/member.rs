@@ -267,9 +267,10 @@ impl Member {
 
     /// A commit was acknowledged, or its answer was lost with its connection.
     fn note_commit(&self, offsets: &[PartitionOffset], accepted: bool, books: &mut Books<'_>) {
-        books.tally.count(match accepted {
-            true => "commits accepted",
-            false => "commits without an answer",
+        books.tally.count(if accepted {
+            "commits accepted"
+        } else {
+            "commits without an answer"
         });
         let generation = self.consumer.generation();
         for one in offsets {
@@ -281,9 +282,10 @@ impl Member {
             };
             let at = (self.group, *place, books.history.era);
             let groups = &mut books.history.groups;
-            match accepted {
-                true => groups.accepted(at, generation, one.offset),
-                false => groups.doubt(at, generation, one.offset),
+            if accepted {
+                groups.accepted(at, generation, one.offset)
+            } else {
+                groups.doubt(at, generation, one.offset)
             }
         }
     }
@@ -319,9 +321,10 @@ impl Member {
             // A power loss may have taken what gave it the partition: the coordinator does not know that it has it until
             // it says so.
             let given_in = self.spans.get(&key).map_or(self.joined_in, |span| span.era);
-            let era = match self.loses_acknowledged {
-                true => self.joined_in.min(given_in),
-                false => self.joined_in,
+            let era = if self.loses_acknowledged {
+                self.joined_in.min(given_in)
+            } else {
+                self.joined_in
             };
             let groups = &mut books.history.groups;
             let at = (self.group, generation, era);

@@ -123,9 +123,10 @@ fn topic(dice: &mut SmallRng, number: u32, schedule: &Schedule) -> TopicPlan {
         partitions: dice.random_range(1..=3),
         replication_factor: 1,
         configs,
-        at_ms: match later {
-            true => dice.random_range(1..schedule.length_ms),
-            false => 0,
+        at_ms: if later {
+            dice.random_range(1..schedule.length_ms)
+        } else {
+            0
         },
     };
     plan_chores::replicate(dice, schedule.brokers - schedule.late, &mut topic);
@@ -145,9 +146,10 @@ fn writer(dice: &mut SmallRng) -> WriterPlan {
         Compression::Gzip,
         Compression::Zstd,
     ];
-    let compression = match dice.random_ratio(1, 6) {
-        true => *compressions.choose(dice).expect("four of them"),
-        false => Compression::None,
+    let compression = if dice.random_ratio(1, 6) {
+        *compressions.choose(dice).expect("four of them")
+    } else {
+        Compression::None
     };
     let large = dice.random_ratio(1, 6);
     WriterPlan {
@@ -189,9 +191,10 @@ fn faults(dice: &mut SmallRng, profile: &Profile, schedule: &Schedule) -> Vec<Pl
         kinds.push(*any);
     }
     let last_ms = schedule.length_ms - QUIET_END_MS;
-    let mean_ms = match profile.restless {
-        true => 200,
-        false => *[200, 600, 1_500].choose(dice).expect("three of them"),
+    let mean_ms = if profile.restless {
+        200
+    } else {
+        *[200, 600, 1_500].choose(dice).expect("three of them")
     };
     let mut faults = plan_chores::joins(dice, schedule, last_ms);
     let mut at_ms = FIRST_FAULT_MS;

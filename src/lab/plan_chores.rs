@@ -47,9 +47,10 @@ pub(super) fn settings(dice: &mut SmallRng) -> Vec<(String, String)> {
 /// How a topic is replicated among `brokers`, and whether an election may lose records of it.
 pub(super) fn replicate(dice: &mut SmallRng, brokers: u32, topic: &mut TopicPlan) {
     let most = brokers.min(MOST_REPLICAS);
-    let replicas = match dice.random_ratio(3, 5) {
-        true => most,
-        false => dice.random_range(1..=most),
+    let replicas = if dice.random_ratio(3, 5) {
+        most
+    } else {
+        dice.random_range(1..=most)
     };
     topic.replication_factor = i16::try_from(replicas).unwrap_or(1);
     let mut set = |name: &str, value: String| topic.configs.push((name.to_owned(), value));

@@ -77,10 +77,7 @@ fn mix(schedule: &mut Schedule) {
     }
     let classic = *CLASSIC.choose(dice).expect("four of them");
     for member in &mut schedule.members {
-        let assignor = match dice.random() {
-            true => classic,
-            false => CONSUMER,
-        };
+        let assignor = if dice.random() { classic } else { CONSUMER };
         assignor.clone_into(&mut member.assignor);
     }
 }

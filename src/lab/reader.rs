@@ -49,9 +49,10 @@ impl Reader {
         let mut config = ConsumerConfig::new(links);
         config.max_wait_ms = plan.max_wait_ms;
         config.partition_max_bytes = plan.partition_max_bytes;
-        let isolation = match plan.read_committed {
-            true => Isolation::ReadCommitted,
-            false => Isolation::ReadUncommitted,
+        let isolation = if plan.read_committed {
+            Isolation::ReadCommitted
+        } else {
+            Isolation::ReadUncommitted
         };
         Reader {
             consumer: Consumer::new(config).with_isolation(isolation),

@@ -133,10 +133,13 @@ impl Transactor {
     /// When it wants to do something by itself. One that has nothing to read is woken by its member.
     pub fn due(&self) -> Option<Time> {
         let stage = match self.stage {
-            Stage::Resting(at) if !self.transforms() => match self.places.is_empty() {
-                true => Some(at.max(self.until)),
-                false => Some(at),
-            },
+            Stage::Resting(at) if !self.transforms() => {
+                if self.places.is_empty() {
+                    Some(at.max(self.until))
+                } else {
+                    Some(at)
+                }
+            }
             Stage::Writing { until, .. } => Some(until),
             _ => None,
         };
@@ -150,9 +153,10 @@ impl Transactor {
 
     /// Whether no transaction is open and none will be, unless there is more to transform.
     pub fn is_settled(&self) -> bool {
-        let rests = match self.transforms() {
-            true => matches!(self.stage, Stage::Resting(_)),
-            false => self.stage == Stage::Done,
+        let rests = if self.transforms() {
+            matches!(self.stage, Stage::Resting(_))
+        } else {
+            self.stage == Stage::Done
         };
         rests && self.again.is_none()
     }
@@ -400,9 +404,10 @@ impl Transactor {
 
     fn rest(&mut self, now: Time) {
         let pause_ms = between(&mut self.dice, self.plan.pause_ms);
-        self.stage = Stage::Resting(match self.transforms() || now >= self.until {
-            true => now,
-            false => now.plus_ms(pause_ms.cast_signed()),
+        self.stage = Stage::Resting(if self.transforms() || now >= self.until {
+            now
+        } else {
+            now.plus_ms(pause_ms.cast_signed())
         });
     }
 

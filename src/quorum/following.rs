@@ -194,9 +194,10 @@ impl Quorum {
 /// Where the local log and a leader's part, when the leader's part of `epoch` ends at `end`.
 pub(super) fn common_end(log: &dyn LogView, epoch: LeaderEpoch, end: Offset) -> Offset {
     let (own_epoch, own_end) = epoch_end(log, epoch);
-    match own_epoch == epoch {
-        true => own_end.min(end),
+    if own_epoch == epoch {
+        own_end.min(end)
+    } else {
         // The log has nothing of that epoch: all newer than the last one before it is not the leader's.
-        false => own_end,
+        own_end
     }
 }

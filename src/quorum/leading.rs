@@ -178,24 +178,29 @@ impl Quorum {
         let Role::Leader(leading) = &self.role else {
             return;
         };
-        let own = match planted(Plant::CountsUnsynced) {
-            true => log.end(),
-            false => log.durable_end(),
+        let own = if planted(Plant::CountsUnsynced) {
+            log.end()
+        } else {
+            log.durable_end()
         };
-        let position = |voter: &BrokerId| match *voter == self.config.me {
-            true => own,
-            false => leading
-                .progress
-                .get(voter)
-                .and_then(|progress| progress.end)
-                .unwrap_or(Offset::NONE),
+        let position = |voter: &BrokerId| {
+            if *voter == self.config.me {
+                own
+            } else {
+                leading
+                    .progress
+                    .get(voter)
+                    .and_then(|progress| progress.end)
+                    .unwrap_or(Offset::NONE)
+            }
         };
         let mut positions: Vec<Offset> = self.config.voters.iter().map(position).collect();
         positions.sort();
         positions.reverse();
-        let reached = match planted(Plant::CommitsAlone) {
-            true => positions[0],
-            false => positions[self.config.majority() - 1],
+        let reached = if planted(Plant::CommitsAlone) {
+            positions[0]
+        } else {
+            positions[self.config.majority() - 1]
         };
         let counts = reached > leading.epoch_start || planted(Plant::CountsOldEpochs);
         if counts {

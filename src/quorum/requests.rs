@@ -244,9 +244,10 @@ pub(super) fn end_word(request: &EndQuorumEpochRequest) -> Result<LeaderWord, Er
         return Err(ErrorCode::InvalidRequest);
     }
     let candidates = partition.preferred_candidates.iter();
-    let successors = match partition.preferred_candidates.is_empty() {
-        true => partition.preferred_successors.clone(),
-        false => candidates.map(|candidate| candidate.candidate_id).collect(),
+    let successors = if partition.preferred_candidates.is_empty() {
+        partition.preferred_successors.clone()
+    } else {
+        candidates.map(|candidate| candidate.candidate_id).collect()
     };
     Ok(LeaderWord {
         leader: BrokerId(partition.leader_id),

@@ -238,9 +238,10 @@ impl Quorum {
         asked: &SnapshotAsked,
     ) -> SnapshotVerdict {
         let other_cluster = cluster_id.is_some_and(|id| id != self.config.cluster_id);
-        let refused = match other_cluster {
-            true => Some(ErrorCode::InconsistentClusterId),
-            false => self.refuses_fetch(asked.replica, asked.leader_epoch),
+        let refused = if other_cluster {
+            Some(ErrorCode::InconsistentClusterId)
+        } else {
+            self.refuses_fetch(asked.replica, asked.leader_epoch)
         };
         let verdict = match refused {
             None => {

@@ -179,18 +179,20 @@ impl Quorum {
         if round.number != number || (told.granted && told.epoch != self.epoch) {
             return;
         }
-        match told.granted {
-            true => round.granted.insert(from),
-            false => round.refused.insert(from),
+        if told.granted {
+            round.granted.insert(from)
+        } else {
+            round.refused.insert(from)
         };
         let lost = round.lost;
         let (granted, refused) = (round.granted.len(), round.refused.len());
         let (majority, voters) = (self.config.majority(), self.config.voters.len());
         let stands = matches!(self.role, Role::Candidate(_));
         if granted >= majority {
-            match stands {
-                true => self.lead(now, log),
-                false => self.stand(now, log),
+            if stands {
+                self.lead(now, log)
+            } else {
+                self.stand(now, log)
             }
         } else if voters - refused < majority {
             match lost {

@@ -114,9 +114,10 @@ impl Fetcher {
         let new = Entry { ask, sent: None };
         let entry = self.entries.entry(key).or_insert(new);
         entry.ask = ask;
-        match entry.sent == Some(ask) {
-            true => self.changed.remove(&key),
-            false => self.changed.insert(key),
+        if entry.sent == Some(ask) {
+            self.changed.remove(&key)
+        } else {
+            self.changed.insert(key)
         };
         // Named again, it is replaced in the session instead of forgotten.
         self.forgotten.remove(&key);

@@ -244,9 +244,10 @@ impl Follower {
         if planted(Plant::TruncatesToHighWatermark) {
             cut.to = cut.to.min(self.high_watermark);
         }
-        match cut.to < log.start {
-            true => Step::Restart(cut),
-            false => Step::Truncate(cut),
+        if cut.to < log.start {
+            Step::Restart(cut)
+        } else {
+            Step::Truncate(cut)
         }
     }
 

@@ -193,9 +193,10 @@ impl Leader {
             epoch_start: log_end,
             high_watermark,
             log_end,
-            own_end: match config.waits_for_sync {
-                true => high_watermark,
-                false => log_end,
+            own_end: if config.waits_for_sync {
+                high_watermark
+            } else {
+                log_end
             },
             followers: Vec::new(),
             broker_epoch,
@@ -337,9 +338,10 @@ impl Leader {
                 Ok(true) => {
                     proposal.isr.push(IsrMember {
                         broker: id,
-                        broker_epoch: match planted(Plant::NoIncarnationFence) {
-                            true => follower.registered_epoch(),
-                            false => follower.broker_epoch,
+                        broker_epoch: if planted(Plant::NoIncarnationFence) {
+                            follower.registered_epoch()
+                        } else {
+                            follower.broker_epoch
                         },
                     });
                     if !follower.in_isr {
@@ -406,13 +408,12 @@ impl Leader {
         if self.in_flight {
             return patience;
         }
-        let proposal = match self.leads() && self.needs_proposal(now) {
-            true => Some(self.retry_at.unwrap_or(now)),
-            false => {
-                let followers = self.followers.iter().filter(|_| self.leads());
-                let leaves = followers.filter_map(|f| f.leaves_at(self.log_end, lag_ms));
-                leaves.min()
-            }
+        let proposal = if self.leads() && self.needs_proposal(now) {
+            Some(self.retry_at.unwrap_or(now))
+        } else {
+            let followers = self.followers.iter().filter(|_| self.leads());
+            let leaves = followers.filter_map(|f| f.leaves_at(self.log_end, lag_ms));
+            leaves.min()
         };
         patience.into_iter().chain(proposal).min()
     }
@@ -440,9 +441,10 @@ impl Leader {
     /// Whether an acks=all produce may be appended now.
     pub fn judge_append(&self) -> Result<(), NotEnoughReplicas> {
         let (in_sync, needed) = (self.isr_size(), self.needed());
-        match in_sync >= needed {
-            true => Ok(()),
-            false => Err(NotEnoughReplicas { in_sync, needed }),
+        if in_sync >= needed {
+            Ok(())
+        } else {
+            Err(NotEnoughReplicas { in_sync, needed })
         }
     }
 
@@ -528,11 +530,10 @@ impl Leader {
         let lag_ms = self.config.lag_time_max_ms;
         let mut to = self.own_end;
         for follower in &self.followers {
-            let waits_for = match planted(Plant::NoMaximalIsr) {
-                true => follower.in_isr,
-                false => {
-                    follower.in_maximal_isr() || follower.is_joining(now, self.log_end, lag_ms)
-                }
+            let waits_for = if planted(Plant::NoMaximalIsr) {
+                follower.in_isr
+            } else {
+                follower.in_maximal_isr() || follower.is_joining(now, self.log_end, lag_ms)
             };
             if waits_for && !planted(Plant::HighWatermarkIsMax) {
                 match follower.log_end {
@@ -600,11 +601,12 @@ impl Leader {
             });
         }
         let lag_ms = self.config.lag_time_max_ms;
-        match follower.is_caught_up(now, self.log_end, lag_ms) {
-            true => Ok(true),
-            false => Err(Leaving::Behind {
+        if follower.is_caught_up(now, self.log_end, lag_ms) {
+            Ok(true)
+        } else {
+            Err(Leaving::Behind {
                 caught_up: follower.caught_up_since(),
-            }),
+            })
         }
     }
 
@@ -612,9 +614,10 @@ impl Leader {
     /// One that fell silent before a high watermark that waits for others would be let in again and again, each
     /// time for a whole lag, and with two of them nothing would be committed any more.
     fn may_join(&self, follower: &Progress, now: Time) -> bool {
-        let least = match planted(Plant::JoinsBelow) {
-            true => Offset::ZERO,
-            false => self.high_watermark.max(self.epoch_start),
+        let least = if planted(Plant::JoinsBelow) {
+            Offset::ZERO
+        } else {
+            self.high_watermark.max(self.epoch_start)
         };
         let registered = follower.is_eligible() || planted(Plant::NoIncarnationFence);
         let lag_ms = self.config.lag_time_max_ms;

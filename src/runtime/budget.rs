@@ -71,9 +71,10 @@ impl Lease {
     pub fn try_grow_to(&mut self, total: usize) -> bool {
         let more = total.saturating_sub(self.bytes);
         let used = self.budget.used.get() + more;
-        let reserve = match total > LARGE_FRAME_BYTES {
-            true => SMALL_FRAMES_RESERVE_BYTES,
-            false => 0,
+        let reserve = if total > LARGE_FRAME_BYTES {
+            SMALL_FRAMES_RESERVE_BYTES
+        } else {
+            0
         };
         if used.saturating_add(reserve) > self.budget.limit {
             return false;

@@ -164,9 +164,10 @@ impl FrameReader {
     ) -> Result<Option<Bytes>, FrameError> {
         let mut scratch = shared.scratch.borrow_mut();
         // Of a long frame little comes this way: the rest is read to where it stays.
-        let room = match self.usual > SCRATCH_BYTES {
-            true => LONG_FRAME_HEAD_BYTES,
-            false => SCRATCH_BYTES,
+        let room = if self.usual > SCRATCH_BYTES {
+            LONG_FRAME_HEAD_BYTES
+        } else {
+            SCRATCH_BYTES
         };
         let received = match stream.try_read(&mut scratch[..room]) {
             Ok(0) if self.ahead.is_empty() => return Err(FrameError::Closed),

@@ -71,9 +71,10 @@ impl Pictures {
     /// From the newest picture, which took so long to build, to the next. Who looks with a number waits for the answer,
     /// and gets it sooner.
     fn pause(&self, took: Duration) -> Duration {
-        match self.asked.get() == self.answered.get() {
-            true => PICTURE_INTERVAL,
-            false => (took * FRESH_PART).min(PICTURE_INTERVAL),
+        if self.asked.get() == self.answered.get() {
+            PICTURE_INTERVAL
+        } else {
+            (took * FRESH_PART).min(PICTURE_INTERVAL)
         }
     }
 

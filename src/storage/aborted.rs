@@ -43,17 +43,19 @@ pub enum AbortedList {
 impl AbortedList {
     /// Of a segment that nobody looked at.
     pub fn unknown(has_markers: bool) -> AbortedList {
-        match has_markers {
-            true => AbortedList::File,
-            false => AbortedList::Memory(Vec::new()),
+        if has_markers {
+            AbortedList::File
+        } else {
+            AbortedList::Memory(Vec::new())
         }
     }
 
     /// Of a segment whose batches were just read, and none of its markers.
     pub fn unread(has_markers: bool) -> AbortedList {
-        match has_markers {
-            true => AbortedList::Lost,
-            false => AbortedList::Memory(Vec::new()),
+        if has_markers {
+            AbortedList::Lost
+        } else {
+            AbortedList::Memory(Vec::new())
         }
     }
 

@@ -129,9 +129,10 @@ impl Log {
                 });
             }
             // The leader corrected the headers of its own epoch. Earlier ones may come from an older klar.
-            let latest = match header.leader_epoch >= leader_epoch {
-                true => Some(header.max_timestamp_ms),
-                false => batch.latest_timestamp(&mut 0),
+            let latest = if header.leader_epoch >= leader_epoch {
+                Some(header.max_timestamp_ms)
+            } else {
+                batch.latest_timestamp(&mut 0)
             };
             self.write_batch(disk, now, &header, latest, batch.bytes())?;
             self.hold_followed(header.base_offset, batch.bytes());
@@ -149,13 +150,12 @@ impl Log {
     /// Keeps a follower's batch in memory if it is short, as a copy: many batches came in one answer. Nobody reads
     /// of a follower, but it may lead next.
     fn hold_followed(&mut self, base: Offset, batch: &[u8]) {
-        match batch.len() <= COPIED_BYTES {
-            true => {
-                let limit = self.config.tail_bytes;
-                let copy = Bytes::copy_from_slice(batch);
-                self.tail.push(base, copy, limit, false);
-            }
-            false => self.tail.clear(),
+        if batch.len() <= COPIED_BYTES {
+            let limit = self.config.tail_bytes;
+            let copy = Bytes::copy_from_slice(batch);
+            self.tail.push(base, copy, limit, false);
+        } else {
+            self.tail.clear()
         }
     }
 
@@ -193,12 +193,13 @@ impl Log {
         }
         check_counts(&header, 1)?;
         let limit = self.config.max_message_bytes as usize;
-        match batch.len() > limit {
-            true => Err(AppendError::TooLarge {
+        if batch.len() > limit {
+            Err(AppendError::TooLarge {
                 bytes: batch.len(),
                 limit,
-            }),
-            false => Ok(header),
+            })
+        } else {
+            Ok(header)
         }
     }
 
@@ -382,9 +383,10 @@ impl Log {
 fn check_counts(header: &BatchHeader, least: i32) -> Result<(), AppendError> {
     let counted = header.last_offset_delta >= 0 && header.record_count >= least;
     let ordered = header.base_offset.0 >= 0 && header.next_offset() > header.base_offset;
-    match counted && (ordered || header.base_offset.0 < 0) {
-        true => Ok(()),
-        false => Err(AppendError::Miscounted),
+    if counted && (ordered || header.base_offset.0 < 0) {
+        Ok(())
+    } else {
+        Err(AppendError::Miscounted)
     }
 }
 

@@ -130,9 +130,10 @@ fn dump_metadata_snapshot(
         controls.extend(control_type(batch));
     })?;
     let ends = [ControlType::SnapshotHeader, ControlType::SnapshotFooter];
-    match sound && read.is_some() && controls == ends {
-        true => writeln!(out, "whole, from header to footer")?,
-        false => writeln!(out, "NOT WHOLE: it is never used")?,
+    if sound && read.is_some() && controls == ends {
+        writeln!(out, "whole, from header to footer")?
+    } else {
+        writeln!(out, "NOT WHOLE: it is never used")?
     }
     Ok(())
 }
@@ -401,9 +402,10 @@ fn dump_roster(file: &[u8], out: &mut dyn Write) -> Printed {
     match format::open(format::MAGIC_ROSTER, file).and_then(Roster::decode) {
         Ok(roster) => {
             for broker in &roster.brokers {
-                let votes = match roster.voters.contains(broker) {
-                    true => "votes",
-                    false => "does not vote",
+                let votes = if roster.voters.contains(broker) {
+                    "votes"
+                } else {
+                    "does not vote"
                 };
                 writeln!(out, "broker {broker} {votes}")?;
             }

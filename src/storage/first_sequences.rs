@@ -44,9 +44,10 @@ impl FirstSequences {
     /// The sequence that this batch would overtake, whatever its epoch.
     pub fn overtaken(&self, header: &BatchHeader, has_batches: bool) -> Option<i32> {
         let known = self.0.get(&header.producer_id)?;
-        let due = match known.epoch_per_transaction && !has_batches {
-            true => 0,
-            false => known.sequence,
+        let due = if known.epoch_per_transaction && !has_batches {
+            0
+        } else {
+            known.sequence
         };
         (due < header.base_sequence).then_some(due)
     }

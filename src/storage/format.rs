@@ -91,12 +91,13 @@ pub fn open_version<'a>(
     let known = newest(magic);
     if !(VERSION..=known).contains(&version) {
         // A flipped bit must not look like a newer program's file.
-        return Err(match checked {
-            true => FormatError::UnknownVersion {
+        return Err(if checked {
+            FormatError::UnknownVersion {
                 found: version,
                 known,
-            },
-            false => FormatError::Checksum,
+            }
+        } else {
+            FormatError::Checksum
         });
     }
     if file.len() != whole {

@@ -128,13 +128,14 @@ impl Producers {
         if marker.epoch < entry.epoch || too_late {
             return Err(fenced(marker.producer, entry.epoch, marker.epoch));
         }
-        match marker.end.coordinator_epoch < entry.coordinator_epoch {
-            true => Err(AppendError::FencedCoordinator {
+        if marker.end.coordinator_epoch < entry.coordinator_epoch {
+            Err(AppendError::FencedCoordinator {
                 producer: marker.producer,
                 newest: entry.coordinator_epoch,
                 found: marker.end.coordinator_epoch,
-            }),
-            false => Ok(()),
+            })
+        } else {
+            Ok(())
         }
     }
 
@@ -336,13 +337,12 @@ impl ProducerEntry {
     fn take(fields: &mut Fields<'_>, knows_transactions: bool) -> Result<Self, FormatError> {
         let epoch = ProducerEpoch(fields.i16()?);
         let last_seen = Time(fields.i64()?);
-        let (timestamp_ms, coordinator_epoch, transaction) = match knows_transactions {
-            true => {
-                let (ms, epoch) = (fields.i64()?, LeaderEpoch(fields.i32()?));
-                let first = Offset(fields.i64()?);
-                (Some(ms), epoch, (first >= Offset::ZERO).then_some(first))
-            }
-            false => (None, LeaderEpoch::NONE, None),
+        let (timestamp_ms, coordinator_epoch, transaction) = if knows_transactions {
+            let (ms, epoch) = (fields.i64()?, LeaderEpoch(fields.i32()?));
+            let first = Offset(fields.i64()?);
+            (Some(ms), epoch, (first >= Offset::ZERO).then_some(first))
+        } else {
+            (None, LeaderEpoch::NONE, None)
         };
         let mut batches = VecDeque::new();
         for _ in 0..fields.u32()? {
@@ -372,13 +372,14 @@ fn next_sequence(last: i32) -> i32 {
 }
 
 fn in_order(header: &BatchHeader, due: Option<i32>) -> Result<Verdict, AppendError> {
-    match header.base_sequence == due.unwrap_or(0) {
-        true => Ok(Verdict::Append),
-        false => Err(AppendError::OutOfOrderSequence {
+    if header.base_sequence == due.unwrap_or(0) {
+        Ok(Verdict::Append)
+    } else {
+        Err(AppendError::OutOfOrderSequence {
             producer: header.producer_id,
             due,
             found: header.base_sequence,
-        }),
+        })
     }
 }
 

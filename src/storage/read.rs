@@ -103,13 +103,14 @@ impl Log {
 
     fn check_in_range(&self, from: Offset) -> Result<(), ReadError> {
         let (start, end) = (self.log_start, self.log_end());
-        match (start..=end).contains(&from) {
-            true => Ok(()),
-            false => Err(ReadError::OutOfRange {
+        if (start..=end).contains(&from) {
+            Ok(())
+        } else {
+            Err(ReadError::OutOfRange {
                 offset: from,
                 start,
                 end,
-            }),
+            })
         }
     }
 

@@ -287,9 +287,10 @@ impl Log {
 
     /// The epochs of the log: those of the checkpoint, and those of batches behind it.
     fn settle_epochs(&mut self, disk: &mut dyn Disk, known: Option<Epochs>, begins_anew: bool) {
-        let end = match begins_anew {
-            true => Offset::ZERO,
-            false => self.log_end(),
+        let end = if begins_anew {
+            Offset::ZERO
+        } else {
+            self.log_end()
         };
         let mut epochs = known.clone().unwrap_or_default();
         self.epochs_ahead = epochs.truncate(end);

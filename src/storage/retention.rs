@@ -415,9 +415,10 @@ impl Log {
         }
         self.place_aborted(start, &aborted);
         self.snapshot_at = known.at;
-        self.producers = match planted(Plant::ForgetsProducers) {
-            true => Producers::default(),
-            false => producers,
+        self.producers = if planted(Plant::ForgetsProducers) {
+            Producers::default()
+        } else {
+            producers
         };
         Ok(known.damaged)
     }

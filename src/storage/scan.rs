@@ -249,9 +249,10 @@ fn check_epoch(
     let known = known.filter(|epoch| *epoch != LeaderEpoch::NONE);
     let expected = known.map_or(epoch_before, |known| known.max(epoch_before));
     let exact = known.is_some() && offset < rules.recovery_point;
-    match found < expected || exact && found != expected {
-        true => Err(Fault::Epoch { expected, found }),
-        false => Ok(()),
+    if found < expected || exact && found != expected {
+        Err(Fault::Epoch { expected, found })
+    } else {
+        Ok(())
     }
 }
 

@@ -210,9 +210,10 @@ impl Log {
     pub(super) fn write_epochs(&mut self, disk: &mut dyn Disk) -> Result<(), StorageError> {
         let path = self.dir.join(EPOCHS_FILE);
         let checkpoint = self.epochs.to_file();
-        let synced = match self.epochs_ahead {
-            true => Synced::Yes,
-            false => Synced::No,
+        let synced = if self.epochs_ahead {
+            Synced::Yes
+        } else {
+            Synced::No
         };
         replace(disk, &path, &checkpoint, synced).map_err(StorageError::io("write", &path))?;
         self.epochs_ahead = false;

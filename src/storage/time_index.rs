@@ -84,9 +84,10 @@ pub fn open(file: &[u8]) -> Result<usize, FormatError> {
             known: format::VERSION,
         });
     }
-    match count * ENTRY_BYTES == entry_bytes {
-        true => Ok(entry_bytes),
-        false => Err(FormatError::Value),
+    if count * ENTRY_BYTES == entry_bytes {
+        Ok(entry_bytes)
+    } else {
+        Err(FormatError::Value)
     }
 }
 

@@ -139,9 +139,10 @@ impl Log {
                 return false;
             }
             let whole = (header.max_timestamp_ms, header.base_offset.max(start));
-            let found = match header.base_offset < start || !believes {
-                true => max_from(batch, start, budget).unwrap_or(whole),
-                false => whole,
+            let found = if header.base_offset < start || !believes {
+                max_from(batch, start, budget).unwrap_or(whole)
+            } else {
+                whole
             };
             if best.is_none_or(|(timestamp, _)| timestamp < found.0) {
                 best = Some(found);
@@ -251,9 +252,10 @@ fn record_in(
         }
         found.is_some()
     });
-    match read {
-        true => found,
-        false => Some(promised).filter(|promised| wanted(promised.timestamp_ms)),
+    if read {
+        found
+    } else {
+        Some(promised).filter(|promised| wanted(promised.timestamp_ms))
     }
 }
 

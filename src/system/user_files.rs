@@ -9,9 +9,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Opens a file that can be read again: klar reads most files twice, and a pipe is empty the second time.
 pub fn open_regular(path: &Path) -> io::Result<File> {
-    match fs::metadata(path)?.is_file() {
-        true => File::open(path),
-        false => Err(io::Error::other("it is not a regular file")),
+    if fs::metadata(path)?.is_file() {
+        File::open(path)
+    } else {
+        Err(io::Error::other("it is not a regular file"))
     }
 }
 

@@ -181,9 +181,10 @@ impl Shard {
                 Err(Refusal::StillEnding)
             }
             _ => {
-                let spare = match before.needs_new_id(init.was) {
-                    true => Some(turn.take_spare(caller.spare)?),
-                    false => None,
+                let spare = if before.needs_new_id(init.was) {
+                    Some(turn.take_spare(caller.spare)?)
+                } else {
+                    None
                 };
                 let begun = before.begun(caller.now, init.was, spare, timeout_ms)?;
                 let reported = known.taken_over || init.was.is_some();
@@ -208,9 +209,10 @@ impl Shard {
             transactional_id: id.to_owned(),
             producer_id: before.producer.id,
             // It gets the next epoch when it asks again.
-            epoch: match after.id == before.producer.id {
-                true => ProducerEpoch(after.epoch.0.saturating_add(1)),
-                false => ProducerEpoch(1),
+            epoch: if after.id == before.producer.id {
+                ProducerEpoch(after.epoch.0.saturating_add(1))
+            } else {
+                ProducerEpoch(1)
             },
             partitions: before.partition_count(),
         });
@@ -252,9 +254,10 @@ impl Shard {
         if transaction.producer.id != producer.id {
             return Err(Refusal::NotItsProducer);
         }
-        match transaction.producer.epoch == producer.epoch {
-            true => Ok(transaction),
-            false => Err(Refusal::Fenced),
+        if transaction.producer.epoch == producer.epoch {
+            Ok(transaction)
+        } else {
+            Err(Refusal::Fenced)
         }
     }
 
@@ -269,9 +272,10 @@ impl Shard {
     ) -> Result<Producer, Refusal> {
         check_id(id)?;
         let known = self.ids.get(id).ok_or(Refusal::NotItsProducer)?;
-        let judged = match version >= BUMPS_EPOCHS {
-            true => judge_end(&known.transaction, producer, commits),
-            false => judge_old_end(&known.transaction, producer, commits),
+        let judged = if version >= BUMPS_EPOCHS {
+            judge_end(&known.transaction, producer, commits)
+        } else {
+            judge_old_end(&known.transaction, producer, commits)
         };
         match judged? {
             Ended::Already(producer) => Ok(producer),
@@ -289,9 +293,10 @@ impl Shard {
         version: i16,
     ) -> Result<Producer, Refusal> {
         let before = &self.known(id)?.transaction;
-        let next_id = match version >= BUMPS_EPOCHS && before.is_exhausted() {
-            true => turn.take_spare(caller.spare)?,
-            false => ProducerId::NONE,
+        let next_id = if version >= BUMPS_EPOCHS && before.is_exhausted() {
+            turn.take_spare(caller.spare)?
+        } else {
+            ProducerId::NONE
         };
         let decided = before.decided(caller.now, commits, version, next_id);
         let producer = decided.goes_on_as();
@@ -423,9 +428,10 @@ enum Ended {
 }
 
 fn check_id(id: &str) -> Result<(), Refusal> {
-    match id.is_empty() || id.len() > MAX_ID_BYTES {
-        true => Err(Refusal::InvalidId),
-        false => Ok(()),
+    if id.is_empty() || id.len() > MAX_ID_BYTES {
+        Err(Refusal::InvalidId)
+    } else {
+        Ok(())
     }
 }
 

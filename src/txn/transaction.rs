@@ -241,9 +241,10 @@ impl Transaction {
         next_id: ProducerId,
     ) -> Transaction {
         let mut decided = self.clone();
-        decided.state = match commits {
-            true => TransactionState::PrepareCommit,
-            false => TransactionState::PrepareAbort,
+        decided.state = if commits {
+            TransactionState::PrepareCommit
+        } else {
+            TransactionState::PrepareAbort
         };
         if version >= BUMPS_EPOCHS && !planted(Plant::KeepsEpochs) {
             (decided.producer, decided.last_epoch) = (self.bumped(), self.producer.epoch);

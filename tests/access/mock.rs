@@ -72,9 +72,10 @@ impl Mock {
         let identity = SingleCertAndKey::from(CertifiedKey::new(vec![certificate(file)], key));
         let mut roots = RootCertStore::empty();
         roots.add(certificate("ca.pem")).unwrap();
-        let clients = match self.wants_certificate {
-            true => WebPkiClientVerifier::builder(roots.into()).build().unwrap(),
-            false => WebPkiClientVerifier::no_client_auth(),
+        let clients = if self.wants_certificate {
+            WebPkiClientVerifier::builder(roots.into()).build().unwrap()
+        } else {
+            WebPkiClientVerifier::no_client_auth()
         };
         let config = ServerConfig::builder().with_client_cert_verifier(clients);
         ServerConnection::new(config.with_cert_resolver(Arc::new(identity)).into()).unwrap()

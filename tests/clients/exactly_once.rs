@@ -236,9 +236,10 @@ fn copied(klar: &Broker, ends: &Ends) -> Result<(), String> {
         assert_eq!(number, *next, "partition {partition}, at offset {offset}");
         *next += count;
     }
-    match next == *ends {
-        true => Ok(()),
-        false => Err(format!("only {next:?} came through")),
+    if next == *ends {
+        Ok(())
+    } else {
+        Err(format!("only {next:?} came through"))
     }
 }
 
@@ -259,9 +260,10 @@ fn counted(klar: &Broker, ends: &Ends) -> Result<(), String> {
     let written: i64 = ends.values().sum();
     let counted: i64 = counts.values().sum();
     assert!(counted <= written, "{counted} counts of {written} records");
-    match counted == written {
-        true => Ok(()),
-        false => Err(format!("only {counted} were counted")),
+    if counted == written {
+        Ok(())
+    } else {
+        Err(format!("only {counted} were counted"))
     }
 }
 

@@ -86,9 +86,10 @@ impl Klar {
 
     /// Asks it to end as `kill PID` does, and waits. On Windows only a console or `klar ctl` can ask.
     pub fn terminate(&mut self) -> ExitStatus {
-        match cfg!(windows) {
-            true => drop(self.ctl_ok(&["stop"])),
-            false => self.signal("-TERM"),
+        if cfg!(windows) {
+            drop(self.ctl_ok(&["stop"]))
+        } else {
+            self.signal("-TERM")
         }
         self.wait()
     }

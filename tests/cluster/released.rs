@@ -137,9 +137,10 @@ fn records(snapshot: &Value, topic: &str, partition: &Value, compacted: bool) ->
     let start = partition["log_start"].as_i64().unwrap();
     let mut all = BTreeMap::new();
     let read = client.read(topic, index, start, |record| {
-        let key = match compacted {
-            true => record.key.unwrap().to_vec(),
-            false => record.offset.0.to_be_bytes().to_vec(),
+        let key = if compacted {
+            record.key.unwrap().to_vec()
+        } else {
+            record.offset.0.to_be_bytes().to_vec()
         };
         match record.value {
             None if compacted => all.remove(&key),
@@ -228,9 +229,10 @@ impl Written {
             .iter()
             .filter(|field| !printed.contains(*field))
             .collect();
-        match gone.is_empty() {
-            true => Ok(()),
-            false => Err(format!("it lacks {gone:?}")),
+        if gone.is_empty() {
+            Ok(())
+        } else {
+            Err(format!("it lacks {gone:?}"))
         }
     }
 }

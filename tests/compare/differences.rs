@@ -155,9 +155,10 @@ impl Page {
         let lines = text.lines().enumerate();
         let known = lines.filter_map(|(at, line)| {
             let text = line.strip_prefix("    ")?.trim();
-            let pattern = match text.contains(" → ") {
-                true => text.to_owned(),
-                false => format!("{text} (* → *)"),
+            let pattern = if text.contains(" → ") {
+                text.to_owned()
+            } else {
+                format!("{text} (* → *)")
             };
             let pattern = regex::escape(&pattern).replace(r"\*", ".*");
             Some(Known {

@@ -138,9 +138,10 @@ fn settled(
     count: &mut Count,
 ) -> Vec<Finding> {
     let first = judge.run(sequence);
-    let again = match first.is_empty() {
-        true => Vec::new(),
-        false => judge.run(sequence),
+    let again = if first.is_empty() {
+        Vec::new()
+    } else {
+        judge.run(sequence)
     };
     if !again.is_empty() {
         count.differing += 1;

@@ -39,9 +39,10 @@ fn text(words: &str) -> String {
     let plain = !words.is_empty()
         && !words.contains(|c: char| c.is_whitespace() || MARKS.contains(c) || c.is_control())
         && word(words) == Value::String(words.to_owned());
-    match plain {
-        true => words.to_owned(),
-        false => Value::String(words.to_owned()).to_string(),
+    if plain {
+        words.to_owned()
+    } else {
+        Value::String(words.to_owned()).to_string()
     }
 }
 
@@ -60,9 +61,10 @@ fn object(rest: &mut &str) -> Result<Value, String> {
     let mut fields = Map::new();
     *rest = &rest[1..];
     while !closes(rest, '}')? {
-        let name = match rest.starts_with('"') {
-            true => quoted(rest)?,
-            false => plain(rest)?.to_owned(),
+        let name = if rest.starts_with('"') {
+            quoted(rest)?
+        } else {
+            plain(rest)?.to_owned()
         };
         *rest = rest.trim_start();
         *rest = rest

@@ -143,9 +143,10 @@ fn write_field(
     }
     let items = value.as_array();
     let count = items.map_or(-1, |items| items.len() as i32);
-    match of.is_flexible(version) {
-        true => writer.uvarint((count + 1) as u32),
-        false => writer.i32(count),
+    if of.is_flexible(version) {
+        writer.uvarint((count + 1) as u32)
+    } else {
+        writer.i32(count)
     }
     for item in items.into_iter().flatten() {
         write_one(writer, of, &field.kind, false, version, item);
@@ -280,9 +281,10 @@ fn shown(node: &Node, frame: &Bytes, flexible: bool) -> Value {
 }
 
 fn bytes(node: &Node, with_length: &[u8], flexible: bool) -> Value {
-    let length = match flexible {
-        true => 1 + with_length.iter().take_while(|byte| **byte >= 0x80).count(),
-        false => 4,
+    let length = if flexible {
+        1 + with_length.iter().take_while(|byte| **byte >= 0x80).count()
+    } else {
+        4
     };
     let bytes = with_length.get(length..).unwrap_or_default();
     match node.name {

@@ -397,9 +397,10 @@ fn of_field(dice: &mut SmallRng, theme: &Theme, api: &Definition, field: &Field)
             return protocol::default(field);
         }
         let value = without_unknown(api, field, value);
-        return match field.array && !value.is_array() && !value.is_null() {
-            true => json!([value]),
-            false => value,
+        return if field.array && !value.is_array() && !value.is_null() {
+            json!([value])
+        } else {
+            value
         };
     }
     match &field.kind {
@@ -469,9 +470,10 @@ pub fn shrink(
             let mut fewer = smallest.clone();
             fewer.steps.drain(at..at + stretch);
             let found = judge.run(&fewer);
-            match found.is_empty() {
-                true => at += stretch,
-                false => (smallest, findings) = (fewer, found),
+            if found.is_empty() {
+                at += stretch
+            } else {
+                (smallest, findings) = (fewer, found)
             }
         }
         stretch /= 2;

@@ -102,9 +102,10 @@ fn steps(line: &str) -> Result<Vec<Step>, String> {
     };
     let step = |request| Step {
         client: client.to_owned(),
-        act: match waits {
-            true => Act::Ask(request),
-            false => Act::Send(request),
+        act: if waits {
+            Act::Ask(request)
+        } else {
+            Act::Send(request)
         },
     };
     Ok(requests(asked)?.into_iter().map(step).collect())

@@ -252,9 +252,10 @@ impl Connection {
         (&mut self.stream)
             .take(length as u64)
             .read_to_end(&mut frame)?;
-        match frame.len() == length {
-            true => Ok(frame),
-            false => Err(io::ErrorKind::UnexpectedEof.into()),
+        if frame.len() == length {
+            Ok(frame)
+        } else {
+            Err(io::ErrorKind::UnexpectedEof.into())
         }
     }
 }

@@ -445,9 +445,10 @@ fn who_asks_the_wrong_broker_is_told_the_right_one_and_where_it_is() {
         assert_eq!(partition.current_leader.leader_id, told, "v{version}");
         let nodes = answer.node_endpoints.iter();
         let nodes: Vec<_> = nodes.map(|node| (node.node_id, node.port)).collect();
-        match version >= 16 {
-            true => assert_eq!(nodes, [(leader.0, 9091 + leader.0)]),
-            false => assert_eq!(nodes, []),
+        if version >= 16 {
+            assert_eq!(nodes, [(leader.0, 9091 + leader.0)])
+        } else {
+            assert_eq!(nodes, [])
         }
     }
 }
@@ -461,9 +462,10 @@ fn a_killed_broker_is_missed_before_its_session_is_over() {
         let mut cluster = three();
         let controller = BrokerId(cluster.metadata(ALL[0], "none").controller_id);
         let other = BrokerId(1 + controller.0 % 3);
-        let (victim, left) = match controller_dies {
-            true => (controller, other),
-            false => (other, controller),
+        let (victim, left) = if controller_dies {
+            (controller, other)
+        } else {
+            (other, controller)
         };
         let killed = cluster.now();
         cluster.kill(victim);

@@ -274,9 +274,10 @@ fn a_log_that_ends_in_front_of_its_snapshot_goes_on_behind_it() {
     for name in files(&mut rig.disk, ".log") {
         let base: i64 = name[..20].parse().unwrap();
         let path = Path::new(DIR).join(name);
-        match base >= end {
-            true => rig.disk.remove(&path).unwrap(),
-            false => rig.disk.truncate(&path, 0).unwrap(),
+        if base >= end {
+            rig.disk.remove(&path).unwrap()
+        } else {
+            rig.disk.truncate(&path, 0).unwrap()
         }
     }
     let mut rig = rig.restart(false);

@@ -401,14 +401,16 @@ fn the_cluster_is_described_with_who_coordinates() {
             request,
             FindCoordinatorResponse
         );
-        let code = match version < 4 {
-            true => response.error_code,
-            false => response.coordinators[0].error_code,
+        let code = if version < 4 {
+            response.error_code
+        } else {
+            response.coordinators[0].error_code
         };
         assert_eq!(code, 0);
-        let port = match version < 4 {
-            true => response.port,
-            false => response.coordinators[0].port,
+        let port = if version < 4 {
+            response.port
+        } else {
+            response.coordinators[0].port
         };
         assert_eq!(port, 9092);
     }

@@ -129,15 +129,16 @@ impl Cluster {
             name: topic.to_owned(),
             partitions: vec![0],
         }];
-        let request = match version > CLIENTS {
-            false => AddPartitionsToTxnRequest {
+        let request = if version > CLIENTS {
+            verify(by, topics, false)
+        } else {
+            AddPartitionsToTxnRequest {
                 v3_and_below_transactional_id: "x".to_owned(),
                 v3_and_below_producer_id: by.0,
                 v3_and_below_producer_epoch: by.1,
                 v3_and_below_topics: topics,
                 ..AddPartitionsToTxnRequest::default()
-            },
-            true => verify(by, topics, false),
+            }
         };
         let answer: AddPartitionsToTxnResponse = ask!(
             self,

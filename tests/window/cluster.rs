@@ -101,9 +101,10 @@ fn place(p: &mut PartitionSnapshot, brokers: i32, factor: i32) {
         in_sync: true,
         in_maximal_isr: true,
         caught_up_ms: (Some(*id) != p.leader).then_some(0),
-        state: match Some(*id) == p.leader {
-            true => ReplicaState::Leader,
-            false => ReplicaState::Follower,
+        state: if Some(*id) == p.leader {
+            ReplicaState::Leader
+        } else {
+            ReplicaState::Follower
         },
         ..ReplicaSnapshot::unknown(*id)
     };

@@ -70,9 +70,10 @@ const VISIONS: [(&str, Matrix); 4] = [
 fn seen(color: [u8; 3], vision: &Matrix) -> [f64; 3] {
     let linear = color.map(|part| {
         let part = f64::from(part) / 255.0;
-        match part <= 0.04045 {
-            true => part / 12.92,
-            false => ((part + 0.055) / 1.055).powf(2.4),
+        if part <= 0.04045 {
+            part / 12.92
+        } else {
+            ((part + 0.055) / 1.055).powf(2.4)
         }
     });
     vision.map(|row| (row[0] * linear[0] + row[1] * linear[1] + row[2] * linear[2]).clamp(0.0, 1.0))
@@ -81,9 +82,10 @@ fn seen(color: [u8; 3], vision: &Matrix) -> [f64; 3] {
 /// A linear colour as bytes of sRGB.
 fn encoded(linear: [f64; 3]) -> [u8; 3] {
     linear.map(|part| {
-        let part = match part <= 0.0031308 {
-            true => part * 12.92,
-            false => 1.055 * part.powf(1.0 / 2.4) - 0.055,
+        let part = if part <= 0.0031308 {
+            part * 12.92
+        } else {
+            1.055 * part.powf(1.0 / 2.4) - 0.055
         };
         (part * 255.0).round() as u8
     })
@@ -94,9 +96,12 @@ fn lab([r, g, b]: [f64; 3]) -> [f64; 3] {
     let x = (0.4124564 * r + 0.3575761 * g + 0.1804375 * b) / 0.95047;
     let y = 0.2126729 * r + 0.7151522 * g + 0.0721750 * b;
     let z = (0.0193339 * r + 0.1191920 * g + 0.9503041 * b) / 1.08883;
-    let [x, y, z] = [x, y, z].map(|t: f64| match t > 216.0 / 24_389.0 {
-        true => t.cbrt(),
-        false => (24_389.0 / 27.0 * t + 16.0) / 116.0,
+    let [x, y, z] = [x, y, z].map(|t: f64| {
+        if t > 216.0 / 24_389.0 {
+            t.cbrt()
+        } else {
+            (24_389.0 / 27.0 * t + 16.0) / 116.0
+        }
     });
     [116.0 * y - 16.0, 500.0 * (x - y), 200.0 * (y - z)]
 }

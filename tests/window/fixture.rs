@@ -592,9 +592,10 @@ fn named(cells: &[Cell]) -> Vec<KeyStart> {
 }
 
 fn kind_at(offset: Offset) -> CellKind {
-    match scatter(offset.0).is_multiple_of(41) {
-        true => CellKind::Tombstone,
-        false => CellKind::Record,
+    if scatter(offset.0).is_multiple_of(41) {
+        CellKind::Tombstone
+    } else {
+        CellKind::Record
     }
 }
 

@@ -40,9 +40,10 @@ pub fn member(name: &str, topics: &[&str], assigned: &[(&str, &[i32])]) -> Group
 }
 
 pub fn group(name: &str, members: Vec<GroupMember>) -> GroupSnapshot {
-    let state = match members.is_empty() {
-        true => "Empty",
-        false => "Stable",
+    let state = if members.is_empty() {
+        "Empty"
+    } else {
+        "Stable"
     };
     GroupSnapshot {
         pending: Vec::new(),

@@ -46,9 +46,10 @@ fn cars() -> Fixture {
         ];
         let first = picture.connections[0].clone();
         for (name, id) in own.into_iter().zip(11..) {
-            let api = match name.contains("producer") {
-                true => "Produce",
-                false => "Fetch",
+            let api = if name.contains("producer") {
+                "Produce"
+            } else {
+                "Fetch"
             };
             let mut one = first.clone();
             one.id = ConnectionId(id);

@@ -119,9 +119,10 @@ fn leaves<'a>(command: &'a Command, words: &str) -> Vec<(String, &'a Command)> {
     let below = command.get_subcommands().filter(|c| c.get_name() != "help");
     let each = below.flat_map(|command| {
         let words = format!("{words} {}", command.get_name());
-        match command.has_subcommands() {
-            true => leaves(command, &words),
-            false => vec![(words.trim().to_owned(), command)],
+        if command.has_subcommands() {
+            leaves(command, &words)
+        } else {
+            vec![(words.trim().to_owned(), command)]
         }
     });
     each.collect()
@@ -137,13 +138,14 @@ fn options(command: &Command) -> impl Iterator<Item = &Arg> {
 fn usage(arg: &Arg) -> String {
     let takes = arg.get_action().takes_values();
     let choices = arg.get_possible_values();
-    let names = match arg.is_positional() && !choices.is_empty() {
-        true => choices
+    let names = if arg.is_positional() && !choices.is_empty() {
+        choices
             .iter()
             .map(|one| one.get_name())
             .collect::<Vec<_>>()
-            .join("\\|"),
-        false => escaped(&arg.get_value_names().unwrap_or_default().join(" ")),
+            .join("\\|")
+    } else {
+        escaped(&arg.get_value_names().unwrap_or_default().join(" "))
     };
     let several = matches!(arg.get_action(), ArgAction::Append);
     let value = format!("{names}{}", if several { "…" } else { "" });

@@ -56,9 +56,10 @@ pub fn broker(first: &BrokerSnapshot, id: i32) -> BrokerSnapshot {
     BrokerSnapshot {
         id: BrokerId(id),
         port: 9091 + u16::try_from(id).unwrap(),
-        state: match dead {
-            true => BrokerState::Killed,
-            false => BrokerState::Running,
+        state: if dead {
+            BrokerState::Killed
+        } else {
+            BrokerState::Running
         },
         registration: Some(RegistrationSnapshot {
             broker: BrokerId(id),
@@ -101,13 +102,15 @@ pub fn spread(partition: &mut PartitionSnapshot, factor: i16) {
         .map(|id| ReplicaSnapshot {
             from_files: *id == DEAD,
             log_start: partition.log_start,
-            log_end: match *id == DEAD {
-                true => Offset(died_at),
-                false => partition.log_end,
+            log_end: if *id == DEAD {
+                Offset(died_at)
+            } else {
+                partition.log_end
             },
-            high_watermark: match *id == DEAD {
-                true => Offset::NONE,
-                false => partition.high_watermark,
+            high_watermark: if *id == DEAD {
+                Offset::NONE
+            } else {
+                partition.high_watermark
             },
             leader_epoch: partition.leader_epoch,
             size: Some(LogSize::of(partition)),

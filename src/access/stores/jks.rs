@@ -69,9 +69,10 @@ fn recover(protected: &[u8], password: &[u8]) -> Result<Vec<u8>, StoreError> {
         key.extend(chunk.iter().zip(mask.as_ref()).map(|(a, b)| a ^ b));
         mask = sha1(&[password, mask.as_ref()]);
     }
-    match sha1(&[password, &key]).as_ref() == sum {
-        true => Ok(key),
-        false => Err(StoreError::KeyPassword),
+    if sha1(&[password, &key]).as_ref() == sum {
+        Ok(key)
+    } else {
+        Err(StoreError::KeyPassword)
     }
 }
 

@@ -23,9 +23,10 @@ pub const ACTIONS: &[Action] = &[
         keys: Some(Keys::plain(Key::ArrowRight)),
         can: |scene| presents(scene) && (can(scene, Ask::GoOn) || can(scene, Ask::Guess(0))),
         run: |scene| {
-            let ask = match can(scene, Ask::GoOn) {
-                true => Ask::GoOn,
-                false => Ask::Guess(scene.state.presenting.answer),
+            let ask = if can(scene, Ask::GoOn) {
+                Ask::GoOn
+            } else {
+                Ask::Guess(scene.state.presenting.answer)
             };
             scene.state.ask_lesson(ask);
         },

@@ -70,9 +70,12 @@ impl Fields {
 
     /// Only the fields in sight count.
     pub fn profile(&self) -> Profile {
-        let path = |field: &FileField| match field.is_empty() {
-            true => String::new(),
-            false => field.absolute().display().to_string(),
+        let path = |field: &FileField| {
+            if field.is_empty() {
+                String::new()
+            } else {
+                field.absolute().display().to_string()
+            }
         };
         let identifies = self.has_tls() && self.has_certificate;
         let rows = [
@@ -173,9 +176,10 @@ impl Fields {
     pub fn draw(&mut self, facts: &mut Facts) -> bool {
         let mut enter = false;
         facts.field("Address", |ui| {
-            let hint = match self.uses_file {
-                true => "the file's bootstrap.servers",
-                false => "host:9092",
+            let hint = if self.uses_file {
+                "the file's bootstrap.servers"
+            } else {
+                "host:9092"
             };
             let field = widgets::hinted_field(ui, &mut self.connect, "Broker address", hint);
             enter |= self.follow(ui, &field, Focus::Address);

@@ -169,11 +169,10 @@ impl Form {
         }
         widgets::paragraph(
             ui,
-            match self.standing.is_busy {
-                true => {
-                    "Reconnecting stops klar's producers, consumers and transfers on this cluster."
-                }
-                false => "Apache Kafka, or a service that speaks its protocol. It opens read-only.",
+            if self.standing.is_busy {
+                "Reconnecting stops klar's producers, consumers and transfers on this cluster."
+            } else {
+                "Apache Kafka, or a service that speaks its protocol. It opens read-only."
             },
         );
         ui.add_space(space::XS);

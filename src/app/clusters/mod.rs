@@ -175,9 +175,10 @@ impl Clusters {
         match wish {
             ClusterWish::List => {
                 self.saved.reload();
-                match self.names().count() > 1 || self.saved.unreadable.is_some() {
-                    true => self.set_sheet(Some(Sheet::List)),
-                    false => self.fulfil(ctx, ClusterWish::New),
+                if self.names().count() > 1 || self.saved.unreadable.is_some() {
+                    self.set_sheet(Some(Sheet::List))
+                } else {
+                    self.fulfil(ctx, ClusterWish::New)
                 }
             }
             ClusterWish::New => self.open_form(ctx, Described::default(), false),

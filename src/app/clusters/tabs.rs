@@ -101,9 +101,10 @@ pub fn edge(ctx: &Context, theme: &Theme, shown: &OpenCluster) {
 }
 
 pub fn title(shown: &OpenCluster) -> String {
-    match shown.own {
-        true => "klar".to_owned(),
-        false => format!("{} – klar", label(shown)),
+    if shown.own {
+        "klar".to_owned()
+    } else {
+        format!("{} – klar", label(shown))
     }
 }
 

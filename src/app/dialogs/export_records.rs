@@ -55,9 +55,10 @@ impl ExportRecords {
         let Some((plan, _)) = self.asked.take() else {
             return;
         };
-        match is_there {
-            true => self.replacing = Some(plan),
-            false => send(scene, plan),
+        if is_there {
+            self.replacing = Some(plan)
+        } else {
+            send(scene, plan)
         }
     }
 
@@ -111,9 +112,10 @@ impl ExportRecords {
             for kind in KINDS {
                 let response = widgets::choice(ui, current == Some(kind), kind.name);
                 if response.clicked() && current != Some(kind) {
-                    let file = match self.file.is_empty() {
-                        true => named_by(now, &self.form.topic, kind.ending),
-                        false => self.file.file().with_extension(kind.ending),
+                    let file = if self.file.is_empty() {
+                        named_by(now, &self.form.topic, kind.ending)
+                    } else {
+                        self.file.file().with_extension(kind.ending)
                     };
                     self.file.path = file.display().to_string();
                 }

@@ -43,9 +43,10 @@ pub fn which_cluster(ui: &mut Ui, scene: &Scene<'_>) {
     let Some(remote) = scene.remote() else {
         return;
     };
-    let (kind, ink) = match remote.marked {
-        true => ("Production cluster", Theme::of(ui).bad),
-        false => ("Cluster", Theme::of(ui).text),
+    let (kind, ink) = if remote.marked {
+        ("Production cluster", Theme::of(ui).bad)
+    } else {
+        ("Cluster", Theme::of(ui).text)
     };
     let text = format!("{kind} {}", remote.name);
     let line = widgets::elided(ui, &text, theme::heading(), ink, ui.available_width());

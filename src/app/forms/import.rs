@@ -87,16 +87,18 @@ impl ImportForm {
         let has_value = columns.iter().any(|column| column.is == ColumnUse::Value);
         // Either one column is the whole value, or several are its members.
         let becomes_whole = has_value && !is_member(is);
-        let rest = match becomes_whole {
-            true => ColumnUse::Ignored,
-            false => ColumnUse::Member,
+        let rest = if becomes_whole {
+            ColumnUse::Ignored
+        } else {
+            ColumnUse::Member
         };
         for (at, column) in columns.iter_mut().enumerate() {
             let is_same = column.is == is && is_base64(column) == chosen;
             let is_taken = is_same && ALONE.contains(&is);
-            let goes = match becomes_whole {
-                true => is_member(column.is),
-                false => column.is == ColumnUse::Value,
+            let goes = if becomes_whole {
+                is_member(column.is)
+            } else {
+                column.is == ColumnUse::Value
             };
             if at != index && (is_taken || goes) {
                 column.is = rest;

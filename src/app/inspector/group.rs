@@ -130,11 +130,10 @@ pub fn member(ui: &mut Ui, scene: &mut Scene<'_>, group: &str, id: &str) {
         own_state(ui, scene, &own);
         return;
     }
-    let sentence = match scene.is_remote() {
-        true => "The cluster does not report a member's timeouts, or its position between commits.",
-        false => {
-            "It has to be heard within its session timeout, and to join again within its rebalance timeout."
-        }
+    let sentence = if scene.is_remote() {
+        "The cluster does not report a member's timeouts, or its position between commits."
+    } else {
+        "It has to be heard within its session timeout, and to join again within its rebalance timeout."
     };
     ui.add_space(crate::app::theme::space::S);
     widgets::paragraph(ui, sentence);

@@ -109,9 +109,10 @@ fn follow(ui: &mut Ui, scene: &mut Scene<'_>, record: &RecordDetail) {
         return;
     };
     let keys = &mut scene.state.record_keys;
-    let words = match keys.follows(&key) {
-        true => "Stop following",
-        false => "Follow this key",
+    let words = if keys.follows(&key) {
+        "Stop following"
+    } else {
+        "Follow this key"
     };
     let why = "Its records stand out in every view, all others step back.";
     if widgets::button(ui, words).on_hover_text(why).clicked() {

@@ -221,9 +221,10 @@ fn guess(ui: &mut Ui, text: &str, look: Guess) -> bool {
     let (is_open, is_chosen) = (look.is_open, look.is_chosen);
     let theme = Theme::of(ui);
     let (x, y) = (space::M, space::XS + 2.0);
-    let ink = match is_open || is_chosen {
-        true => theme.text,
-        false => theme.muted,
+    let ink = if is_open || is_chosen {
+        theme.text
+    } else {
+        theme.muted
     };
     let width = ui.available_width();
     let mut job = named(text, &theme::body(), ink);
@@ -237,9 +238,12 @@ fn guess(ui: &mut Ui, text: &str, look: Guess) -> bool {
     };
     let (rect, response) = ui.allocate_exact_size(vec2(width, height), sense);
     let name = galley.text().to_owned();
-    response.widget_info(|| match is_open {
-        true => WidgetInfo::labeled(Role::Button, true, &name),
-        false => WidgetInfo::selected(Role::RadioButton, false, is_chosen, &name),
+    response.widget_info(|| {
+        if is_open {
+            WidgetInfo::labeled(Role::Button, true, &name)
+        } else {
+            WidgetInfo::selected(Role::RadioButton, false, is_chosen, &name)
+        }
     });
     let is_pointed = is_open && (response.hovered() || look.is_marked);
     let (fill, edge) = match (is_chosen, is_pointed) {

@@ -41,9 +41,10 @@ impl RecordKey {
         let start = &start[..start.len().min(KEY_BYTES)];
         let name = preview(start, len, NAME_CHARS);
         // Nothing, or spaces alone, would be a name nobody sees.
-        let name = match name.trim().is_empty() {
-            true => format!("\"{name}\""),
-            false => name,
+        let name = if name.trim().is_empty() {
+            format!("\"{name}\"")
+        } else {
+            name
         };
         RecordKey { hash, name }
     }
@@ -262,9 +263,10 @@ impl Records {
         }
         let read = picture.consumers.iter().map(|consumer| &consumer.newest);
         let read: Vec<_> = read.filter(|newest| !newest.is_empty()).cloned().collect();
-        match read.is_empty() {
-            true => Records::None,
-            false => Records::Read(read),
+        if read.is_empty() {
+            Records::None
+        } else {
+            Records::Read(read)
         }
     }
 

@@ -172,9 +172,10 @@ pub fn broker_word(picture: &ClusterSnapshot, broker: &BrokerSnapshot) -> &'stat
 /// `host:port`; unknown for a broker that was offline from the start.
 pub fn address(broker: &BrokerSnapshot) -> Option<String> {
     let (host, port) = (&broker.host, broker.port);
-    match host.contains(':') && !host.starts_with('[') {
-        true => Some(format!("[{host}]:{port}")),
-        false => (!host.is_empty()).then(|| format!("{host}:{port}")),
+    if host.contains(':') && !host.starts_with('[') {
+        Some(format!("[{host}]:{port}"))
+    } else {
+        (!host.is_empty()).then(|| format!("{host}:{port}"))
     }
 }
 
@@ -225,9 +226,12 @@ pub fn absent(picture: &ClusterSnapshot, fact: Fact) -> Option<String> {
 /// Why a view lacks these facts: they are withheld, out of reach, or on their way.
 pub fn missing(picture: &ClusterSnapshot, fact: Fact) -> String {
     let name = fact_name(fact);
-    absent(picture, fact).unwrap_or_else(|| match is_current(picture) {
-        true => format!("Asking the cluster for {name}…"),
-        false => format!("The cluster does not answer, so klar cannot read {name}."),
+    absent(picture, fact).unwrap_or_else(|| {
+        if is_current(picture) {
+            format!("Asking the cluster for {name}…")
+        } else {
+            format!("The cluster does not answer, so klar cannot read {name}.")
+        }
     })
 }
 

@@ -133,9 +133,10 @@ fn go_to(scene: &mut Scene<'_>, key: ViewKey) {
 
 fn topics<'a>(ui: &mut Ui, scene: &mut Scene<'a>, in_view: &mut Vec<&'a str>) {
     let census = scene.census();
-    let shown: Vec<_> = match scene.state.remembered.internal_topics {
-        true => census.topics_with(|_| true).collect(),
-        false => census.topics_with(|tally| !tally.internal).collect(),
+    let shown: Vec<_> = if scene.state.remembered.internal_topics {
+        census.topics_with(|_| true).collect()
+    } else {
+        census.topics_with(|tally| !tally.internal).collect()
     };
     if shown.is_empty() {
         ui.horizontal(|ui| {

@@ -59,13 +59,12 @@ fn words(ui: &mut Ui, scene: &Scene<'_>, present: Present<'_>) {
     let theme = Theme::of(ui);
     let moment = format::time_of_day(scene.now.as_ms());
     let ago = present.now.since_us(scene.now) / 1_000;
-    let said = match present.runs {
-        true => format!("Looking at {moment}, {} ago", format::duration_ms(ago)),
-        false => {
-            let date = format::date(scene.now.as_ms());
-            let left = format::duration_ms(ago);
-            format!("A recording: looking at {date} {moment}, {left} before its end")
-        }
+    let said = if present.runs {
+        format!("Looking at {moment}, {} ago", format::duration_ms(ago))
+    } else {
+        let date = format::date(scene.now.as_ms());
+        let left = format::duration_ms(ago);
+        format!("A recording: looking at {date} {moment}, {left} before its end")
     };
     let text = RichText::new(&said).font(theme::heading());
     ui.add(Label::new(text.color(theme.on_past)).truncate());
@@ -122,9 +121,10 @@ fn controls(ui: &mut Ui, scene: &mut Scene<'_>, present: Present<'_>, looking: L
     if icon(ui, Sign::Step, on, "The picture after", ".").clicked() {
         step(scene, true);
     }
-    let (sign, name) = match looking.plays {
-        true => (Sign::Pause, "Stop playing"),
-        false => (Sign::Play, "Play from here"),
+    let (sign, name) = if looking.plays {
+        (Sign::Pause, "Stop playing")
+    } else {
+        (Sign::Play, "Play from here")
     };
     if icon(ui, sign, on, name, "Space").clicked() {
         toggle(scene);
@@ -138,9 +138,10 @@ fn controls(ui: &mut Ui, scene: &mut Scene<'_>, present: Present<'_>, looking: L
 /// A button in the band's colours.
 fn button(ui: &mut Ui, text: &str, chosen: bool) -> Response {
     let theme = Theme::of(ui);
-    let (fill, ink) = match chosen {
-        true => (theme.on_past, theme.past),
-        false => (Color32::TRANSPARENT, theme.on_past),
+    let (fill, ink) = if chosen {
+        (theme.on_past, theme.past)
+    } else {
+        (Color32::TRANSPARENT, theme.on_past)
     };
     let text = RichText::new(text).color(ink);
     let line = Stroke::new(size::LINE, theme.on_past.gamma_multiply(0.6));
@@ -153,9 +154,10 @@ fn icon(ui: &mut Ui, sign: Sign, can: bool, name: &str, key: &str) -> Response {
     let (rect, response) = ui.allocate_exact_size(ICON.into(), sense);
     response.widget_info(|| WidgetInfo::labeled(Role::Button, can, name));
     let theme = Theme::of(ui);
-    let ink = match can {
-        true => theme.on_past,
-        false => theme.on_past.gamma_multiply(0.5),
+    let ink = if can {
+        theme.on_past
+    } else {
+        theme.on_past.gamma_multiply(0.5)
     };
     widgets::focus_ring(ui, &response, rect);
     let at = Rect::from_center_size(rect.center(), vec2(10.0, 10.0));

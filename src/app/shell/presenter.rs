@@ -106,9 +106,10 @@ fn line(ui: &mut Ui, scene: &Scene<'_>) {
     let theme = Theme::of(ui);
     let (color, words, _) = topbar::health(scene, theme);
     let pace = &scene.picture.pace;
-    let speed = match pace.paused {
-        true => "time stands still".to_owned(),
-        false => format!("speed {}", pace::speed(pace.slowdown)),
+    let speed = if pace.paused {
+        "time stands still".to_owned()
+    } else {
+        format!("speed {}", pace::speed(pace.slowdown))
     };
     let ink = if pace.is_real() {
         theme.muted
@@ -151,9 +152,10 @@ pub fn keys_and_clicks(ctx: &Context, scene: &mut Scene<'_>) {
     let layer = LayerId::new(Order::Tooltip, Id::unique("clicks"));
     let mut moves = false;
     for (at, part) in presenting.clicked(now) {
-        let radius = match scene.state.remembered.reduce_motion {
-            true => RING[1],
-            false => RING[0] + (RING[1] - RING[0]) * part,
+        let radius = if scene.state.remembered.reduce_motion {
+            RING[1]
+        } else {
+            RING[0] + (RING[1] - RING[0]) * part
         };
         let ink = theme.accent.gamma_multiply(1.0 - part * 0.7);
         let stroke = Stroke::new(size::LINE_STRONG + 1.0, ink);

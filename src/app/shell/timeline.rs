@@ -65,9 +65,10 @@ pub fn strip(ui: &mut Ui, scene: &mut Scene<'_>) {
         WidgetInfo::labeled(
             Role::Image,
             true,
-            match scene.is_remote() {
-                true => format!("Timeline: {events} events"),
-                false => format!("Timeline: {events} events, {per_s} records written"),
+            if scene.is_remote() {
+                format!("Timeline: {events} events")
+            } else {
+                format!("Timeline: {events} events, {per_s} records written")
             },
         )
     });

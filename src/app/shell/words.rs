@@ -43,9 +43,10 @@ pub fn words(ctx: &Context, scene: &mut Scene<'_>) {
 fn beside<'a>(card: Popup<'a>, label: &Response) -> Popup<'a> {
     let ctx = &label.ctx;
     let right = ctx.content_rect().right();
-    let align = match label.rect.left() + size::WORD > right {
-        true => RectAlign::LEFT_START,
-        false => RectAlign::BOTTOM_START,
+    let align = if label.rect.left() + size::WORD > right {
+        RectAlign::LEFT_START
+    } else {
+        RectAlign::BOTTOM_START
     };
     let frame = Frame::popup(&ctx.global_style()).inner_margin(Margin::same(space::M as i8));
     card.align(align).gap(space::S).frame(frame)

@@ -29,9 +29,10 @@ impl Looking {
     pub fn turned(self, slower: bool) -> Looking {
         let place = SLOWDOWNS.iter().position(|one| *one == self.slowdown);
         let place = place.unwrap_or_default();
-        let place = match slower {
-            true => (place + 1).min(SLOWDOWNS.len() - 1),
-            false => place.saturating_sub(1),
+        let place = if slower {
+            (place + 1).min(SLOWDOWNS.len() - 1)
+        } else {
+            place.saturating_sub(1)
         };
         Looking {
             slowdown: SLOWDOWNS[place],

@@ -74,12 +74,13 @@ impl Notices {
 
     /// A command was given while the past, or a recording, is shown.
     pub fn is_past(&mut self, now: Time, runs: bool) {
-        let (what, what_to_do) = match runs {
-            true => (
+        let (what, what_to_do) = if runs {
+            (
                 "Nothing can be changed in it.",
                 "Go back to now first: Esc.",
-            ),
-            false => ("A recording cannot be changed.", "Start klar without it."),
+            )
+        } else {
+            ("A recording cannot be changed.", "Start klar without it.")
         };
         let failure = Failure {
             name: "This is the past".into(),

@@ -165,9 +165,10 @@ fn section(ui: &mut Ui, name: &str, note: &str) {
 /// So many cards of one size, each drawn by its number.
 fn cards(ui: &mut Ui, count: usize, mut draw: impl FnMut(&mut Ui, usize)) {
     let room = ui.available_width();
-    let (columns, height) = match room >= ROW_FROM {
-        true => (count, TALL),
-        false => (1, FLAT),
+    let (columns, height) = if room >= ROW_FROM {
+        (count, TALL)
+    } else {
+        (1, FLAT)
     };
     let pitch = vec2((room + space::M) / columns as f32, height + space::M).floor();
     let rows = count.div_ceil(columns) as f32;

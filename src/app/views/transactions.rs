@@ -145,9 +145,10 @@ fn of_open(ui: &Ui, picture: &ClusterSnapshot, now: Time, open: &Open<'_>) -> ([
     let timeout = known.map_or_else(String::new, timeout);
     let (name, to) = (open.name(), open.writes_to());
     let said = format!("Transaction {name}, {state} for {age}, writes to {to}");
-    let commits = match open.is_stray() {
-        true => String::new(),
-        false => will_commit(picture, open.producer_id).join("; "),
+    let commits = if open.is_stray() {
+        String::new()
+    } else {
+        will_commit(picture, open.producer_id).join("; ")
     };
     let cells = [
         Cell::text(name),

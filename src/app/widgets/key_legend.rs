@@ -123,12 +123,13 @@ fn name(ui: &mut Ui, keys: &RecordKeys, entry: &Entry<'_>) -> Response {
     let at = pos2(left, inner.center().y - entry.name.size().y / 2.0);
     ui.painter().galley(at, Arc::clone(&entry.name), theme.text);
     focus_ring(ui, &response, rect);
-    response.on_hover_text(match follows {
-        true => format!(
+    response.on_hover_text(if follows {
+        format!(
             "{}: click to see all records alike again (Esc)",
             entry.key.name
-        ),
-        false => format!("{words}: its records stand out in every view"),
+        )
+    } else {
+        format!("{words}: its records stand out in every view")
     })
 }
 

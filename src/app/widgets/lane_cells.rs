@@ -402,9 +402,10 @@ fn watermark(plan: &mut Plan, scale: &Scale<'_>, row: &Row<'_>, parts: Parts) {
         let whole = waiting_for(p, waiting);
         // Small letters are no wider than those of file names.
         let fits = x + whole.chars().count() as f32 * m.mono_char <= plan.lanes.right();
-        let text = match fits {
-            true => whole,
-            false => format!("{} waiting", signed(waiting)),
+        let text = if fits {
+            whole
+        } else {
+            format!("{} waiting", signed(waiting))
         };
         plan.text(
             pos2(x, (parts.cells + parts.cells_end) / 2.0),

@@ -51,9 +51,10 @@ fn gap(plan: &mut Plan, canvas: &Canvas<'_>, lost: &Lost) {
         };
         // Names of groups and epochs stand above the cells, too.
         let inside = top + m.gap + m.line;
-        let line = match placed.names_above {
-            true => top - m.text_height - m.line * 2.0,
-            false => inside,
+        let line = if placed.names_above {
+            top - m.text_height - m.line * 2.0
+        } else {
+            inside
         };
         flag(plan, words, pos2(x(lost.from), line), inside, m);
     }
@@ -80,9 +81,10 @@ fn flag(plan: &mut Plan, words: String, at: egui::Pos2, inside: f32, m: &Metrics
         }
     }
     // Where the others leave no room, it covers the oldest records in sight.
-    let (left, top) = match left <= last {
-        true => (left, at.y),
-        false => (lanes.min, inside),
+    let (left, top) = if left <= last {
+        (left, at.y)
+    } else {
+        (lanes.min, inside)
     };
     let cloth = Rect::from_min_max(pos2(left, top), pos2(left + width, top + m.text_height));
     plan.in_lanes(cloth, Ink::Lost, Form::Round);

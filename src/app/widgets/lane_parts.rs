@@ -81,9 +81,10 @@ impl Parts {
         let above_fits = takes(m.text_height);
         let line_fits = takes(m.text_height + m.gap);
         let mut readers_fit = usize::from(readers > 0 && takes(reader));
-        let levels = match takes(m.bracket * (LEVELS - 1) as f32) {
-            true => LEVELS,
-            false => 1,
+        let levels = if takes(m.bracket * (LEVELS - 1) as f32) {
+            LEVELS
+        } else {
+            1
         };
         let batches_fit = takes(m.bracket + m.gap);
         let segments_fit = takes(m.bracket);

@@ -75,9 +75,10 @@ fn given(
     for (from, to, is_given) in runs(lane, scale, committed, &kept) {
         let mut run = scale.rect(from, to, top, bottom);
         run.max.x -= m.line;
-        match is_given {
-            true => plan.in_lanes(run, done, Form::Filled),
-            false => plan.in_lanes(run, Ink::Bracket, Form::Outline),
+        if is_given {
+            plan.in_lanes(run, done, Form::Filled)
+        } else {
+            plan.in_lanes(run, Ink::Bracket, Form::Outline)
         }
     }
     let sight = Offset(scale.first.max(p.log_start.0))..Offset(scale.end.min(p.log_end.0));

@@ -345,9 +345,10 @@ fn stable(
         return;
     };
     let waits = format!("waits for {}", shown.producers.name(holder.producer_id));
-    let arrow = match before {
-        true => format!("\u{2190} {} ", format::signed(at)),
-        false => String::new(),
+    let arrow = if before {
+        format!("\u{2190} {} ", format::signed(at))
+    } else {
+        String::new()
     };
     let ways = [
         format!("{arrow}last stable offset: {waits}"),

@@ -34,9 +34,10 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     let topics = transactions.flat_map(|transaction| &transaction.topics);
     let topics = topics.chain(&request.v3_and_below_topics);
     check_lists(topics.map(|topic| topic.partitions.len()))?;
-    match asked.version >= BATCHED {
-        true => broker.add_for_brokers(asked, &request.transactions),
-        false => broker.add_for_client(asked, &request),
+    if asked.version >= BATCHED {
+        broker.add_for_brokers(asked, &request.transactions)
+    } else {
+        broker.add_for_client(asked, &request)
     }
 }
 
@@ -82,9 +83,10 @@ impl Broker {
             let topic_results = match refused(&self.node.image, &one.topics, false) {
                 Some(results) => results,
                 None => {
-                    let judged = match one.verify_only {
-                        true => self.verify_partitions(asked, place, one),
-                        false => self.add_partitions(asked, one),
+                    let judged = if one.verify_only {
+                        self.verify_partitions(asked, place, one)
+                    } else {
+                        self.add_partitions(asked, one)
                     };
                     let Some((results, gates)) = judged else {
                         return Ok(Answer::Later);
@@ -128,9 +130,10 @@ impl Broker {
         self.read_transaction(asked, (id, place), |shard| {
             let open = shard.open_to(id, producer_of(one))?;
             Ok(results(&one.topics, |topic, index| {
-                match open.writes_to(topic, index) {
-                    true => 0,
-                    false => abortable(asked.version).code(),
+                if open.writes_to(topic, index) {
+                    0
+                } else {
+                    abortable(asked.version).code()
                 }
             }))
         })
@@ -145,9 +148,10 @@ fn producer_of(one: &AddPartitionsToTxnTransaction) -> Producer {
 }
 
 fn abortable(version: i16) -> ErrorCode {
-    match version >= KNOWS_ABORTABLE {
-        true => ErrorCode::TransactionAbortable,
-        false => ErrorCode::InvalidTxnState,
+    if version >= KNOWS_ABORTABLE {
+        ErrorCode::TransactionAbortable
+    } else {
+        ErrorCode::InvalidTxnState
     }
 }
 
@@ -169,9 +173,10 @@ fn refused(
     let error = |name: &str, index: i32| {
         let topic = image.topic_named(name);
         let exists = topic.is_some_and(|topic| topic.partition(PartitionIndex(index)).is_some());
-        match by_client && is_internal(name) {
-            true => Some(ErrorCode::TopicAuthorizationFailed),
-            false => (!exists).then_some(ErrorCode::UnknownTopicOrPartition),
+        if by_client && is_internal(name) {
+            Some(ErrorCode::TopicAuthorizationFailed)
+        } else {
+            (!exists).then_some(ErrorCode::UnknownTopicOrPartition)
         }
     };
     let any = topics.iter().any(|topic| {

@@ -53,12 +53,11 @@ impl Broker {
         let topic_id = topic.topic_id;
         let results = topic.partitions.into_iter().map(|partition| {
             let index = partition.partition_index;
-            let told = match lost {
-                true => self.decide_lost(asked.now, from, (topic_id, PartitionIndex(index))),
-                false => {
-                    let why = "Log directories have no ids here.".to_owned();
-                    Err(Refusal::InvalidRequest(why).into())
-                }
+            let told = if lost {
+                self.decide_lost(asked.now, from, (topic_id, PartitionIndex(index)))
+            } else {
+                let why = "Log directories have no ids here.".to_owned();
+                Err(Refusal::InvalidRequest(why).into())
             };
             let code = told.map_or_else(|not_done| code_of(&not_done).0, |()| ErrorCode::None);
             PartitionResult {

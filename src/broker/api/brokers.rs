@@ -116,9 +116,10 @@ pub(super) fn answer_producer_ids(
 impl Broker {
     /// Refuses a broker that uses this one's number: this one registers and beats without a connection.
     fn check_is_another(&self, from: BrokerId) -> Result<(), NotDone> {
-        match from == self.id() {
-            true => Err(Refusal::DuplicateBrokerRegistration(from).into()),
-            false => Ok(()),
+        if from == self.id() {
+            Err(Refusal::DuplicateBrokerRegistration(from).into())
+        } else {
+            Ok(())
         }
     }
 
@@ -128,9 +129,10 @@ impl Broker {
         from: BrokerId,
         epoch: BrokerEpoch,
     ) -> Result<(), Refusal> {
-        match self.control.is_controller() {
-            true => check_broker_epoch(self.control.facts(&self.node), from, epoch),
-            false => Err(Refusal::NotController),
+        if self.control.is_controller() {
+            check_broker_epoch(self.control.facts(&self.node), from, epoch)
+        } else {
+            Err(Refusal::NotController)
         }
     }
 

@@ -78,14 +78,15 @@ fn check_filter(components: &[ComponentData]) -> Result<(), (ErrorCode, String)>
             return refuse(format!("Unexpected match type {}", component.match_type));
         }
     }
-    match seen.contains("ip") && seen.len() > 1 {
-        true => Err((
+    if seen.contains("ip") && seen.len() > 1 {
+        Err((
             ErrorCode::InvalidRequest,
             "Invalid entity filter component combination. IP filter component should not be used with user or \
              clientId filter component."
                 .to_owned(),
-        )),
-        false => Ok(()),
+        ))
+    } else {
+        Ok(())
     }
 }
 
@@ -119,9 +120,10 @@ pub(super) fn answer_alter(broker: &mut Broker, asked: &Asked, reader: &mut Read
         let changes: Vec<_> = ops
             .map(|op| (op.key, (!op.remove).then_some(op.value)))
             .collect();
-        let done = match entity.len() == entry.entity.len() && seen.insert(entity.clone()) {
-            true => broker.alter_quotas_asked(asked, &entity, &changes, request.validate_only),
-            false => Err(Refusal::InvalidRequest("Ignoring duplicate entity".to_owned()).into()),
+        let done = if entity.len() == entry.entity.len() && seen.insert(entity.clone()) {
+            broker.alter_quotas_asked(asked, &entity, &changes, request.validate_only)
+        } else {
+            Err(Refusal::InvalidRequest("Ignoring duplicate entity".to_owned()).into())
         };
         let (error, why) = match &done {
             Ok(()) => (ErrorCode::None, None),

@@ -122,9 +122,10 @@ impl Broker {
         } else {
             wish.and_then(|wish| self.decide_configs(resource, &wish))
                 .map_err(NotDone::from)
-                .and_then(|records| match validate_only {
-                    true => Ok(()),
-                    false => {
+                .and_then(|records| {
+                    if validate_only {
+                        Ok(())
+                    } else {
                         let cause = self.connections.who(asked.connection);
                         self.commit(asked.now, &records, &cause)
                     }

@@ -97,9 +97,10 @@ fn described(shard: &Shard, image: &Image, group: &ConsumerGroup) -> DescribedGr
         subscribed_topic_regex: Some(member.about.pattern.clone().unwrap_or_default()),
         assignment: assignment(image, &member.current.assigned),
         target_assignment: assignment(image, group.target(id).unwrap_or(&nothing)),
-        member_type: match member.is_classic() {
-            true => CLASSIC_MEMBER,
-            false => CONSUMER_MEMBER,
+        member_type: if member.is_classic() {
+            CLASSIC_MEMBER
+        } else {
+            CONSUMER_MEMBER
         },
     };
     DescribedGroup {

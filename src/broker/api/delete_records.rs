@@ -195,9 +195,10 @@ impl Broker {
             Role::Leader(leader) => leader.low_watermark(log.log_start()),
             _ => log.log_start(),
         };
-        Ok(match low >= target {
-            true => Done::Everywhere(low),
-            false => Done::Waiting { key, target, low },
+        Ok(if low >= target {
+            Done::Everywhere(low)
+        } else {
+            Done::Waiting { key, target, low }
         })
     }
 

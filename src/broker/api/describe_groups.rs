@@ -55,16 +55,18 @@ impl Broker {
         });
         let (told, known) = told.map_or((None, false), |(told, _)| told);
         let Some(told) = told else {
-            let why = match known {
-                true => format!("Group {group} is not a classic group."),
-                false => format!("Group {group} not found."),
+            let why = if known {
+                format!("Group {group} is not a classic group.")
+            } else {
+                format!("Group {group} not found.")
             };
             let unknown = asked.version >= UNKNOWN_IS_ERROR;
             return DescribedGroup {
                 group_state: "Dead".to_owned(),
-                error_code: match unknown {
-                    true => asked.code(ErrorCode::GroupIdNotFound),
-                    false => 0,
+                error_code: if unknown {
+                    asked.code(ErrorCode::GroupIdNotFound)
+                } else {
+                    0
                 },
                 error_message: unknown.then_some(why),
                 ..DescribedGroup::default()

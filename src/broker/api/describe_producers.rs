@@ -28,9 +28,10 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     let mut response = DescribeProducersResponse::default();
     for topic in &request.topics {
         let partitions = topic.partition_indexes.iter().map(|index| {
-            let described = match named.insert((topic.name.as_str(), *index)) {
-                true => broker.producers_of(&topic.name, *index),
-                false => Err(ErrorCode::InvalidRequest),
+            let described = if named.insert((topic.name.as_str(), *index)) {
+                broker.producers_of(&topic.name, *index)
+            } else {
+                Err(ErrorCode::InvalidRequest)
             };
             let error = described.as_ref().err().copied();
             PartitionResponse {

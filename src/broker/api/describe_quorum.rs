@@ -69,9 +69,10 @@ fn unknown(asked: &Asked, topic: TopicData) -> TopicResult {
 impl Broker {
     fn describe_partition(&self, asked: &Asked, view: &QuorumView) -> PartitionResult {
         let leads = view.leader == Some(self.node.config.id);
-        let error = match leads {
-            true => ErrorCode::None,
-            false => ErrorCode::NotLeaderOrFollower,
+        let error = if leads {
+            ErrorCode::None
+        } else {
+            ErrorCode::NotLeaderOrFollower
         };
         let mut result = PartitionResult {
             partition_index: 0,

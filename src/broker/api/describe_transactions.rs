@@ -18,12 +18,13 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     let (mut response, mut all_gates) = (DescribeTransactionsResponse::default(), Vec::new());
     let mut named = Named::nothing();
     for (place, id) in request.transactional_ids.into_iter().enumerate() {
-        let read = match named.take(id.clone()).is_err() || id.is_empty() {
-            true => Some((Err(ErrorCode::InvalidRequest), vec![])),
-            false => broker.read_transaction(asked, (&id, place), |shard| {
+        let read = if named.take(id.clone()).is_err() || id.is_empty() {
+            Some((Err(ErrorCode::InvalidRequest), vec![]))
+        } else {
+            broker.read_transaction(asked, (&id, place), |shard| {
                 let known = shard.ids().get(&id).ok_or(Refusal::UnknownId)?;
                 Ok(described(&known.transaction))
-            }),
+            })
         };
         let Some((described, gates)) = read else {
             return Ok(Answer::Later);

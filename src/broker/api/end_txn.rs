@@ -25,9 +25,10 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
         id: ProducerId(request.producer_id),
         epoch: ProducerEpoch(request.producer_epoch),
     };
-    let version = match asked.version >= NEW_EPOCH {
-        true => BUMPS_EPOCHS,
-        false => 0,
+    let version = if asked.version >= NEW_EPOCH {
+        BUMPS_EPOCHS
+    } else {
+        0
     };
     let ended = broker.on_transaction(asked, id, |shard, turn, caller| {
         shard.end(turn, caller, (id, producer), request.committed, version)

@@ -144,9 +144,10 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     let (parts, bytes) = broker.read_all(asked.now, &wanted, limits, replica);
     let at_once =
         wanted.is_empty() || request.max_wait_ms <= 0 || parts.iter().any(Part::must_tell);
-    let counted = match at_once || bytes >= limits.min_bytes {
-        true => bytes,
-        false => broker.counted_bytes(&wanted, &parts),
+    let counted = if at_once || bytes >= limits.min_bytes {
+        bytes
+    } else {
+        broker.counted_bytes(&wanted, &parts)
     };
     if at_once || counted >= limits.min_bytes {
         return broker.fetched(asked, context, &wanted, parts);
@@ -210,9 +211,10 @@ impl Broker {
         request: &FetchRequest,
         by_id: bool,
     ) -> (Vec<Wanted>, Vec<(TopicRef, i32)>) {
-        let named = |name: &str, id: TopicId| match by_id {
-            true => TopicRef::Id(id),
-            false => {
+        let named = |name: &str, id: TopicId| {
+            if by_id {
+                TopicRef::Id(id)
+            } else {
                 let known = self
                     .node
                     .image
@@ -366,9 +368,10 @@ impl Broker {
             Ok(pieces) => pieces,
             Err(error) => return Part::failed(read_code(&error)),
         };
-        let aborted = match read_committed && !follows {
-            true => log.aborted_among(disk, from, &pieces),
-            false => Ok(Vec::new()),
+        let aborted = if read_committed && !follows {
+            log.aborted_among(disk, from, &pieces)
+        } else {
+            Ok(Vec::new())
         };
         let Ok(aborted) = aborted else {
             // Without the list nobody could tell which of the records count.

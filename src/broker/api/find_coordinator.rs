@@ -27,9 +27,10 @@ const NOT_YET: &str = "The coordinator is not available.";
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = FindCoordinatorRequest::decode(reader, asked.version)?;
     check_entries(request.coordinator_keys.len())?;
-    let keys = match asked.version >= BATCHED {
-        true => request.coordinator_keys,
-        false => vec![request.key],
+    let keys = if asked.version >= BATCHED {
+        request.coordinator_keys
+    } else {
+        vec![request.key]
     };
     let mut found = Vec::with_capacity(keys.len());
     for key in keys {
@@ -82,9 +83,10 @@ impl Broker {
                 host: reached.host,
                 port: reached.port,
                 error_code: 0,
-                error_message: Some(match asked.version >= BATCHED {
-                    true => String::new(),
-                    false => "NONE".to_owned(),
+                error_message: Some(if asked.version >= BATCHED {
+                    String::new()
+                } else {
+                    "NONE".to_owned()
                 }),
             }),
             None if asked.patience.get().is_some() => None,

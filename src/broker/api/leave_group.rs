@@ -18,13 +18,14 @@ const BATCHED: i16 = 3;
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = LeaveGroupRequest::decode(reader, asked.version)?;
     check_entries(request.members.len())?;
-    let leavers: Vec<Leaver> = match asked.version >= BATCHED {
-        true => request.members.into_iter().map(leaver).collect(),
-        false => vec![Leaver {
+    let leavers: Vec<Leaver> = if asked.version >= BATCHED {
+        request.members.into_iter().map(leaver).collect()
+    } else {
+        vec![Leaver {
             member_id: request.member_id,
             instance: None,
             reason: None,
-        }],
+        }]
     };
     let refuse = |refusal: Refusal| {
         let response = LeaveGroupResponse {

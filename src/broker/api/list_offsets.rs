@@ -142,9 +142,10 @@ impl Broker {
             .ok_or(ErrorCode::UnknownTopicOrPartition)?;
         check_leads(partition)?;
         check_epoch(partition, wanted.current_leader_epoch)?;
-        let below = match read_committed {
-            true => partition.last_stable(),
-            false => partition.high_watermark,
+        let below = if read_committed {
+            partition.last_stable()
+        } else {
+            partition.high_watermark
         };
         let found = partition.offset_at(&mut *self.node.disk, wanted.timestamp, below, budget);
         found.map_err(|error| known_in(asked.version, error))
@@ -165,10 +166,7 @@ impl Partition {
         let lags = matches!(&self.role, Role::Leader(leader) if !leader.may_answer_latest());
         let epoch = self.leader_epoch;
         let log = self.log.as_mut().ok_or(ErrorCode::KafkaStorageError)?;
-        let below = match lags {
-            true => log.log_end(),
-            false => committed,
-        };
+        let below = if lags { log.log_end() } else { committed };
         let found = match timestamp {
             LATEST if lags => return Err(ErrorCode::OffsetNotAvailable),
             LATEST => return Ok((-1, committed, epoch)),

@@ -73,9 +73,10 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
             .control
             .controller_for_clients(&broker.node)
             .map_or(-1, |id| id.0),
-        cluster_authorized_operations: match request.include_cluster_authorized_operations {
-            true => CLUSTER_OPERATIONS,
-            false => OPERATIONS_NOT_ASKED,
+        cluster_authorized_operations: if request.include_cluster_authorized_operations {
+            CLUSTER_OPERATIONS
+        } else {
+            OPERATIONS_NOT_ASKED
         },
         ..MetadataResponse::default()
     };
@@ -137,9 +138,10 @@ impl Broker {
         // A client of an IPv6 socket may have come over IPv4, and would not find ::ffff:127.0.0.1 again.
         let host = host.unwrap_or_else(|| local.ip().to_canonical().to_string());
         let place = |broker: &BrokerImage| {
-            let open = match broker.id == config.id {
-                true => local.port(),
-                false => broker.port_of(&listener.name).unwrap_or(local.port()),
+            let open = if broker.id == config.id {
+                local.port()
+            } else {
+                broker.port_of(&listener.name).unwrap_or(local.port())
             };
             let told = advertised.and_then(|advertised| advertised.port_of(broker.id));
             Reached {
@@ -326,9 +328,10 @@ fn failed(
     error: ErrorCode,
 ) -> MetadataResponseTopic {
     // Names may be null since version 12 only.
-    let name = match asked.version >= BY_ID {
-        true => name,
-        false => Some(name.unwrap_or_default()),
+    let name = if asked.version >= BY_ID {
+        name
+    } else {
+        Some(name.unwrap_or_default())
     };
     MetadataResponseTopic {
         error_code: asked.code(error),

@@ -261,9 +261,10 @@ fn append_code(error: &AppendError) -> ErrorCode {
 
 /// Refuses what only a partition's leader may answer.
 fn check_leads(partition: &Partition) -> Result<(), ErrorCode> {
-    match partition.role.leads() {
-        true => Ok(()),
-        false => Err(ErrorCode::NotLeaderOrFollower),
+    if partition.role.leads() {
+        Ok(())
+    } else {
+        Err(ErrorCode::NotLeaderOrFollower)
     }
 }
 
@@ -277,10 +278,7 @@ fn check_in_time(timeout_ms: i32) -> Result<(), NotDone> {
 
 /// How long an answer waits for every live broker to know the change: not at all if the request only validates.
 fn spread_timeout_ms(timeout_ms: i32, validate_only: bool) -> i32 {
-    match validate_only {
-        true => 0,
-        false => timeout_ms,
-    }
+    if validate_only { 0 } else { timeout_ms }
 }
 
 /// Says of what was changed that not every live broker knew of it in time; what was refused stays refused.

@@ -93,9 +93,10 @@ impl Broker {
         // Versions 2 to 4 have it.
         let retention_ms = Some(request.retention_time_ms).filter(|ms| *ms != -1);
         for topic in &request.topics {
-            let image = match by_id {
-                true => self.node.image.topic(topic.topic_id),
-                false => self.node.image.topic_named(&topic.name),
+            let image = if by_id {
+                self.node.image.topic(topic.topic_id)
+            } else {
+                self.node.image.topic_named(&topic.name)
             };
             let mut answers = Vec::with_capacity(topic.partitions.len());
             for one in &topic.partitions {
@@ -134,9 +135,10 @@ fn judge<'a>(
     image: Option<&'a TopicImage>,
     one: &OffsetCommitRequestPartition,
 ) -> Result<&'a TopicImage, ErrorCode> {
-    let unknown = match by_id {
-        true => ErrorCode::UnknownTopicId,
-        false => ErrorCode::UnknownTopicOrPartition,
+    let unknown = if by_id {
+        ErrorCode::UnknownTopicId
+    } else {
+        ErrorCode::UnknownTopicOrPartition
     };
     let image = image.ok_or(unknown)?;
     let known = image.partition(PartitionIndex(one.partition_index));
@@ -147,9 +149,10 @@ fn judge<'a>(
 fn commit_of(by_id: bool, image: &TopicImage, one: &OffsetCommitRequestPartition) -> CommitOne {
     CommitOne {
         topic: image.name.clone(),
-        topic_id: match by_id {
-            true => image.id,
-            false => crate::ids::TopicId::ZERO,
+        topic_id: if by_id {
+            image.id
+        } else {
+            crate::ids::TopicId::ZERO
         },
         partition: one.partition_index,
         offset: Offset(one.committed_offset),

@@ -31,18 +31,20 @@ const WHOLE_ERROR: i16 = 2;
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = OffsetFetchRequest::decode(reader, asked.version)?;
     let stable = request.require_stable;
-    let groups = match asked.version >= BATCHED {
-        true => request.groups,
-        false => vec![single(request)],
+    let groups = if asked.version >= BATCHED {
+        request.groups
+    } else {
+        vec![single(request)]
     };
     let named = groups
         .iter()
         .flat_map(|group| group.topics.iter().flatten());
     check_lists(named.map(|topic| topic.partition_indexes.len()))?;
     super::super::dispatch::check_entries(groups.len())?;
-    let named_before = match asked.version < WHOLE_ERROR {
-        true => groups[0].topics.clone().unwrap_or_default(),
-        false => Vec::new(),
+    let named_before = if asked.version < WHOLE_ERROR {
+        groups[0].topics.clone().unwrap_or_default()
+    } else {
+        Vec::new()
     };
     let mut response = OffsetFetchResponse::default();
     let mut gates = Vec::new();
@@ -69,9 +71,10 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
             error_code,
         });
     }
-    let response = match asked.version >= BATCHED {
-        true => response,
-        false => unbatched(response, asked.version, &named_before),
+    let response = if asked.version >= BATCHED {
+        response
+    } else {
+        unbatched(response, asked.version, &named_before)
     };
     broker.answer_once_committed(asked, GroupAnswer::OffsetFetch(response), gates);
     Ok(Answer::Parked)
@@ -120,9 +123,10 @@ fn unbatched(
         committed_offset: one.committed_offset,
         committed_leader_epoch: one.committed_leader_epoch,
         metadata: one.metadata,
-        error_code: match version >= WHOLE_ERROR {
-            true => one.error_code,
-            false => group.error_code,
+        error_code: if version >= WHOLE_ERROR {
+            one.error_code
+        } else {
+            group.error_code
         },
     };
     let topics = group.topics.into_iter();
@@ -164,9 +168,10 @@ impl Broker {
             let all = self.read_shard(index, place, |shard| {
                 let all = shard.all_committed(name).into_iter();
                 let all = all.map(|(topic, index, committed)| {
-                    let told = match stable && shard.is_unstable(name, &topic, index) {
-                        true => unstable(index),
-                        false => told(index, Some(&committed)),
+                    let told = if stable && shard.is_unstable(name, &topic, index) {
+                        unstable(index)
+                    } else {
+                        told(index, Some(&committed))
                     };
                     (topic, told)
                 });
@@ -178,13 +183,13 @@ impl Broker {
         let (told, gate) = self.read_shard(index, place, |shard| {
             let mut said = Named::nothing();
             let mut one = |topic: &OffsetFetchRequestTopics| {
-                let known = match asked.version >= BY_ID {
-                    true => self
-                        .node
+                let known = if asked.version >= BY_ID {
+                    self.node
                         .image
                         .topic(topic.topic_id)
-                        .map(|t| t.name.clone()),
-                    false => Some(topic.name.clone()),
+                        .map(|t| t.name.clone())
+                } else {
+                    Some(topic.name.clone())
                 };
                 let partitions = topic.partition_indexes.iter();
                 let partition = |index: &i32| match &known {
@@ -194,12 +199,13 @@ impl Broker {
                     Some(known) => {
                         let committed = shard.committed(name, known, *index);
                         let long = committed.is_some_and(|c| !c.metadata.is_empty());
-                        match long && said.take((known.clone(), *index)).is_err() {
-                            true => OffsetFetchResponsePartitions {
+                        if long && said.take((known.clone(), *index)).is_err() {
+                            OffsetFetchResponsePartitions {
                                 error_code: ErrorCode::InvalidRequest.code(),
                                 ..told(*index, None)
-                            },
-                            false => told(*index, committed),
+                            }
+                        } else {
+                            told(*index, committed)
                         }
                     }
                     None => OffsetFetchResponsePartitions {

@@ -196,9 +196,10 @@ fn drop_repeated_partitions(partitions: &mut Vec<PartitionProduceData>) {
 /// The records on their own, unless they are most of the frame they came in: the log may keep them in memory,
 /// and with them the whole frame, of which it knows nothing. What is short it copies itself.
 fn apart(records: Bytes, frame_bytes: usize) -> Bytes {
-    match records.len() > COPIED_BYTES && records.len() < frame_bytes / 2 {
-        true => Bytes::copy_from_slice(&records),
-        false => records,
+    if records.len() > COPIED_BYTES && records.len() < frame_bytes / 2 {
+        Bytes::copy_from_slice(&records)
+    } else {
+        records
     }
 }
 
@@ -418,9 +419,10 @@ impl Broker {
         let not_leader = ErrorCode::NotLeaderOrFollower.code();
         let mut leaders = BTreeSet::new();
         for topic in &mut response.responses {
-            let image = match asked.version >= BY_ID {
-                true => self.node.image.topic(topic.topic_id),
-                false => self.node.image.topic_named(&topic.name),
+            let image = if asked.version >= BY_ID {
+                self.node.image.topic(topic.topic_id)
+            } else {
+                self.node.image.topic_named(&topic.name)
             };
             for partition in &mut topic.partition_responses {
                 let index = PartitionIndex(partition.index);
@@ -460,13 +462,13 @@ impl Broker {
     ) {
         debug_assert_eq!(connection, wait.asked.connection);
         for topic in &mut wait.response.responses {
-            let id = match wait.asked.version >= BY_ID {
-                true => Some(topic.topic_id),
-                false => self
-                    .node
+            let id = if wait.asked.version >= BY_ID {
+                Some(topic.topic_id)
+            } else {
+                self.node
                     .image
                     .topic_named(&topic.name)
-                    .map(|image| image.id),
+                    .map(|image| image.id)
             };
             for partition in &mut topic.partition_responses {
                 // A sync of this log may have failed between the append and the sync that was waited for.
@@ -506,12 +508,11 @@ fn stored(
         Some(packing) => repacked(records, packing, budget)?,
     };
     let (bytes, limit) = (records.len(), topic.segment_bytes);
-    match bytes > limit as usize && bytes <= topic.max_message_bytes as usize {
-        true => {
-            let why = format!("the batch has {bytes} bytes, more than segment.bytes = {limit}");
-            Err(Refused::because(ErrorCode::RecordListTooLarge, why))
-        }
-        false => Ok(records),
+    if bytes > limit as usize && bytes <= topic.max_message_bytes as usize {
+        let why = format!("the batch has {bytes} bytes, more than segment.bytes = {limit}");
+        Err(Refused::because(ErrorCode::RecordListTooLarge, why))
+    } else {
+        Ok(records)
     }
 }
 

@@ -24,9 +24,10 @@ const SAYS_FACTOR: i16 = 1;
 pub(super) fn answer_alter(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = AlterPartitionReassignmentsRequest::decode(reader, asked.version)?;
     check_lists(request.topics.iter().map(|t| t.partitions.len()))?;
-    let may_change_factor = match asked.version >= SAYS_FACTOR {
-        true => request.allow_replication_factor_change,
-        false => true,
+    let may_change_factor = if asked.version >= SAYS_FACTOR {
+        request.allow_replication_factor_change
+    } else {
+        true
     };
     let mut response = AlterPartitionReassignmentsResponse::default();
     // Nothing was asked for otherwise, and the answer says nothing.

@@ -30,9 +30,10 @@ pub(super) struct Replica {
 impl Broker {
     /// The follower a request comes from, if it comes from one.
     pub(super) fn asking_replica(&self, version: i16, request: &FetchRequest) -> Option<Replica> {
-        let id = match version >= REPLICA_STATE {
-            true => request.replica_state.replica_id,
-            false => request.replica_id,
+        let id = if version >= REPLICA_STATE {
+            request.replica_state.replica_id
+        } else {
+            request.replica_id
         };
         (id >= 0).then_some(Replica {
             id: BrokerId(id),

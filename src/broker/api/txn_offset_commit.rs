@@ -100,9 +100,12 @@ pub(in crate::broker) fn response(
     version: i16,
 ) -> TxnOffsetCommitResponse {
     let loading = ErrorCode::CoordinatorLoadInProgress.code();
-    let code = |code: i16| match code == loading && version < KNOWS_LOADING {
-        true => ErrorCode::CoordinatorNotAvailable.code(),
-        false => code,
+    let code = |code: i16| {
+        if code == loading && version < KNOWS_LOADING {
+            ErrorCode::CoordinatorNotAvailable.code()
+        } else {
+            code
+        }
     };
     let topics = committed.topics.iter();
     let topics = topics.map(|topic| TxnOffsetCommitResponseTopic {

@@ -96,9 +96,10 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
             }
         }
     }
-    let timeout_ms = match by_operator {
-        true => broker.node.number("request.timeout.ms"),
-        false => COORDINATOR_MS,
+    let timeout_ms = if by_operator {
+        broker.node.number("request.timeout.ms")
+    } else {
+        COORDINATOR_MS
     };
     broker.answer_marked(wait, asked.now.plus_ms(timeout_ms))
 }

@@ -391,9 +391,10 @@ impl Broker {
             asked: asked.clone(),
         }));
         self.parked.put(connection, None, waiting);
-        match synced {
-            true => self.control.syncing.insert((end, connection)),
-            false => self.control.committing.insert((end, connection)),
+        if synced {
+            self.control.syncing.insert((end, connection))
+        } else {
+            self.control.committing.insert((end, connection))
         };
         self.answer_committed();
         if self.control.metadata_log.log().sync_failed() {

@@ -87,9 +87,10 @@ impl LogView for MetadataView<'_> {
     }
 
     fn durable_end(&self) -> Offset {
-        match self.all_counts {
-            true => self.log.log_end(),
-            false => self.log.recovery_point(),
+        if self.all_counts {
+            self.log.log_end()
+        } else {
+            self.log.recovery_point()
         }
     }
 

@@ -249,11 +249,11 @@ impl MetadataLog {
 
     /// Removes a snapshot that does not count, unless it has the name of one that does.
     pub fn discard(&self, disk: &mut dyn Disk, id: SnapshotId) -> Result<(), StorageError> {
-        match self.has_snapshot(id) {
-            true => Ok(()),
-            false => self
-                .log()
-                .remove_beside(disk, &snapshot_file::file_name(id)),
+        if self.has_snapshot(id) {
+            Ok(())
+        } else {
+            self.log()
+                .remove_beside(disk, &snapshot_file::file_name(id))
         }
     }
 

@@ -258,9 +258,10 @@ impl Broker {
             return self.control.give_up_control(&self.node, now);
         }
         self.control.take_up_control(&mut self.node, now);
-        match self.control.is_lone {
-            true => self.register_alone(now),
-            false => self.control.tell_control(&mut self.node, epoch, granting),
+        if self.control.is_lone {
+            self.register_alone(now)
+        } else {
+            self.control.tell_control(&mut self.node, epoch, granting)
         }
     }
 

@@ -111,10 +111,11 @@ impl Control {
             Ok(answer) if answer.error_code == 0 => {
                 let interval_ms = node.heartbeat_ms();
                 self.registration.may_stop |= answer.should_shut_down;
-                self.registration.due = match answer.is_fenced {
+                self.registration.due = if answer.is_fenced {
                     // It wants to be unfenced as soon as it has its registration.
-                    true => now.plus_ms(interval_ms.min(RETRY_MS)),
-                    false => now.plus_ms(interval_ms),
+                    now.plus_ms(interval_ms.min(RETRY_MS))
+                } else {
+                    now.plus_ms(interval_ms)
                 };
             }
             Ok(answer) => self.on_beat_refused(node, now, ErrorCode::answered(answer.error_code)),
@@ -184,9 +185,10 @@ impl Broker {
             return;
         }
         if self.control.is_beat_due(now) && self.node.is_control_free(controller) {
-            match itself {
-                true => self.beat_to_itself(now),
-                false => self.control.beat_to(&mut self.node, now, controller),
+            if itself {
+                self.beat_to_itself(now)
+            } else {
+                self.control.beat_to(&mut self.node, now, controller)
             }
         }
         if self.node.is_control_free(controller) {
@@ -203,9 +205,10 @@ impl Broker {
     /// When [`Broker::drive_control`] has something to send that only waits for its moment.
     pub(in crate::broker) fn control_wakeup(&self) -> Option<Time> {
         let controller = self.control.controller_id()?;
-        let able = match controller == self.node.config.id {
-            true => self.control.controller.is_some(),
-            false => self.node.is_control_free(controller),
+        let able = if controller == self.node.config.id {
+            self.control.controller.is_some()
+        } else {
+            self.node.is_control_free(controller)
         };
         if !able {
             return None;
@@ -342,9 +345,10 @@ impl Broker {
             committed,
         )?;
         if !decided.records.is_empty() {
-            let cause = match beat.want_shut_down {
-                true => format!("broker {} stops", beat.broker),
-                false => format!("broker {} has caught up with the metadata", beat.broker),
+            let cause = if beat.want_shut_down {
+                format!("broker {} stops", beat.broker)
+            } else {
+                format!("broker {} has caught up with the metadata", beat.broker)
             };
             self.commit(now, &decided.records, &cause)?;
         }
@@ -368,9 +372,10 @@ impl Broker {
     /// Whether nobody needs this broker any more.
     pub fn may_stop(&self) -> bool {
         let decides = self.control.quorum.is_leader() || self.control.quorum.is_leaving();
-        match self.control.is_lone {
-            true => self.control.registration.stopping,
-            false => self.control.registration.may_stop && !decides,
+        if self.control.is_lone {
+            self.control.registration.stopping
+        } else {
+            self.control.registration.may_stop && !decides
         }
     }
 
@@ -433,9 +438,10 @@ impl Broker {
         let interval_ms = self.node.heartbeat_ms();
         let fresh = self.node.epoch != Some(epoch);
         self.node.epoch = Some(epoch);
-        self.control.registration.due = now.plus_ms(match fresh {
-            true => interval_ms.min(RETRY_MS),
-            false => interval_ms,
+        self.control.registration.due = now.plus_ms(if fresh {
+            interval_ms.min(RETRY_MS)
+        } else {
+            interval_ms
         });
         if fresh {
             self.after_registrations(now);

@@ -229,9 +229,12 @@ impl Broker {
         let left = was.difference(&is);
         let left = left.map(|id| self.why_left(now, key, *id, after));
         let joined = is.difference(&was);
-        let joined = joined.map(|id| match Some(*id) == after.leader {
-            true => format!("broker {id} leads"),
-            false => format!("broker {id} has caught up"),
+        let joined = joined.map(|id| {
+            if Some(*id) == after.leader {
+                format!("broker {id} leads")
+            } else {
+                format!("broker {id} has caught up")
+            }
         });
         let cause = left.chain(joined).collect::<Vec<_>>().join(", ");
         self.replicas.forget_leaving(key);

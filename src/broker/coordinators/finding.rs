@@ -62,10 +62,11 @@ impl InternalTopic {
             .map(|(name, value)| config(name, (*value).to_owned()))
             .collect();
         if let Some(min_isr) = self.min_isr {
-            let most = match possible < wanted {
+            let most = if possible < wanted {
                 // One broker may be missing, as with all replicas there could be.
-                true => (possible - 1).max(1),
-                false => wanted,
+                (possible - 1).max(1)
+            } else {
+                wanted
             };
             let min_isr = node.number(min_isr).min(most);
             configs.push(config("min.insync.replicas", min_isr.to_string()));

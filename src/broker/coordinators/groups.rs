@@ -68,11 +68,12 @@ impl<T: Ord> Named<T> {
             return Ok(());
         }
         self.again += 1;
-        match self.again > MAX_NAMED_AGAIN {
-            true => Err(Refusal::InvalidRequest(
+        if self.again > MAX_NAMED_AGAIN {
+            Err(Refusal::InvalidRequest(
                 "Too many names come more than once in the request.",
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     }
 }

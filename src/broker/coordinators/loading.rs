@@ -130,9 +130,10 @@ impl<S: State> Shards<S> {
 
     /// When there is something to read on, or something expires.
     pub fn next_wakeup(&self) -> Option<Time> {
-        match self.stale {
-            true => Some(Time::default()),
-            false => self.wakeup.max(self.not_before),
+        if self.stale {
+            Some(Time::default())
+        } else {
+            self.wakeup.max(self.not_before)
         }
     }
 
@@ -341,9 +342,10 @@ fn apply_piece(
 ) -> Offset {
     let mut next = from;
     for batch in batches(piece).flatten() {
-        let applied = match batch.header().is_control() {
-            true => apply_marker(&batch, shard),
-            false => apply_batch(&batch, shard),
+        let applied = if batch.header().is_control() {
+            apply_marker(&batch, shard)
+        } else {
+            apply_batch(&batch, shard)
         };
         if let Err(why) = applied {
             unread.get_or_insert_with(|| format!("at offset {next} and later: {why}"));
@@ -361,9 +363,10 @@ fn apply_batch(batch: &BatchView, shard: &mut impl State) -> Result<(), String> 
     let mut records = records.map_err(|error| error.to_string())?;
     while let Some(record) = records.next_record().map_err(|error| error.to_string())? {
         let key = record.key.unwrap_or_default();
-        let replayed = match header.is_transactional() {
-            true => shard.replay_pending(header.producer_id, key, record.value),
-            false => shard.replay(key, record.value),
+        let replayed = if header.is_transactional() {
+            shard.replay_pending(header.producer_id, key, record.value)
+        } else {
+            shard.replay(key, record.value)
         };
         outcome = outcome.and(replayed);
     }

@@ -128,9 +128,10 @@ impl TransactionAnswer {
             TransactionAnswer::Describe(response) => response.encode(writer, version),
         })?;
         // A power loss, or another controller, could give the producer id out again.
-        match self.gives_new_id() {
-            true => Ok(Answer::Synced(parts)),
-            false => Ok(Answer::Reply(parts)),
+        if self.gives_new_id() {
+            Ok(Answer::Synced(parts))
+        } else {
+            Ok(Answer::Reply(parts))
         }
     }
 

@@ -124,9 +124,10 @@ pub(in crate::broker) fn transaction_config(node: &Node) -> Arc<TransactionConfi
 /// Whether a request may wait on for a transaction to end.
 fn may_wait(asked: &Asked) -> bool {
     let from_broker = asked.api == ApiKey::AddPartitionsToTxn && asked.version >= BATCHED;
-    let until = asked.now.plus_ms(match from_broker {
-        true => ENDING_BROKER_MS,
-        false => ENDING_MS,
+    let until = asked.now.plus_ms(if from_broker {
+        ENDING_BROKER_MS
+    } else {
+        ENDING_MS
     });
     let patience = asked.patience.get();
     asked.patience.set(patience.map(|before| before.min(until)));

@@ -123,9 +123,10 @@ fn show_consumer(
             instance: member.about.instance.clone(),
             client_id: member.about.client_id.clone(),
             host: member.about.client_host.clone(),
-            protocol: match member.is_classic() {
-                true => GroupType::Classic,
-                false => GroupType::Consumer,
+            protocol: if member.is_classic() {
+                GroupType::Classic
+            } else {
+                GroupType::Consumer
             },
             subscribed: subscribed.map(str::to_owned).collect(),
             assigned: named(image, &member.current.assigned),
@@ -178,16 +179,14 @@ fn members(classic: &ClassicGroup) -> Vec<GroupMember> {
         client_id: member.client_id.clone(),
         host: member.client_host.clone(),
         protocol: GroupType::Classic,
-        subscribed: match consumes {
-            true => said(member),
-            false => Vec::new(),
-        },
-        assigned: match consumes {
-            true => assigned(&member.assignment)
+        subscribed: if consumes { said(member) } else { Vec::new() },
+        assigned: if consumes {
+            assigned(&member.assignment)
                 .into_iter()
                 .map(shown)
-                .collect(),
-            false => Vec::new(),
+                .collect()
+        } else {
+            Vec::new()
         },
         session_timeout_ms: member.session_timeout_ms,
         rebalance_timeout_ms: member.rebalance_timeout_ms,

@@ -57,9 +57,10 @@ impl Broker {
             api: api_name(one.api, one.version),
             since: one.since,
             waits_for: WaitsFor::Answer,
-            partitions: match one.is_replication {
-                true => self.partition_names(self.replicas.fetched_from(one.to)),
-                false => Vec::new(),
+            partitions: if one.is_replication {
+                self.partition_names(self.replicas.fetched_from(one.to))
+            } else {
+                Vec::new()
             },
         });
         let waiting = self.parked.iter();

@@ -123,9 +123,10 @@ fn show_own(me: BrokerId, partition: &Partition, image: &PartitionImage) -> Repl
         log_end: log.log_end(),
         high_watermark: partition.high_watermark,
         epochs: newest_epochs(log),
-        state: match leads {
-            true => ReplicaState::Leader,
-            false => ReplicaState::Follower,
+        state: if leads {
+            ReplicaState::Leader
+        } else {
+            ReplicaState::Follower
         },
         ..told
     }
@@ -148,9 +149,10 @@ fn show_follower(now: Time, broker: BrokerId, leader: &Leader) -> ReplicaSnapsho
 fn caught_up_ms(now: Time, facts: &FollowerFacts, leader_end: Offset) -> Option<u64> {
     // A member of a new leader epoch has a whole lag's time to show itself: that is no sight of it.
     let caught_up = facts.log_end.and(facts.caught_up)?;
-    Some(match facts.log_end == Some(leader_end) {
-        true => 0,
-        false => now.since_us(caught_up) / 1_000,
+    Some(if facts.log_end == Some(leader_end) {
+        0
+    } else {
+        now.since_us(caught_up) / 1_000
     })
 }
 

@@ -117,9 +117,10 @@ impl Partition {
             return log.log_end();
         }
         let stable = log.last_stable(self.high_watermark);
-        match syncs {
-            true => stable.min(log.recovery_point()),
-            false => stable,
+        if syncs {
+            stable.min(log.recovery_point())
+        } else {
+            stable
         }
     }
 

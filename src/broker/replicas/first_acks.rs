@@ -65,9 +65,10 @@ impl Replicas {
             return;
         }
         for topic in &response.responses {
-            let image = match by_id {
-                true => node.image.topic(topic.topic_id),
-                false => node.image.topic_named(&topic.name),
+            let image = if by_id {
+                node.image.topic(topic.topic_id)
+            } else {
+                node.image.topic_named(&topic.name)
             };
             let Some((id, name)) = image.map(|image| (image.id, image.name.clone())) else {
                 continue;

@@ -350,9 +350,12 @@ impl Broker {
 
     /// A sync the driver was asked for is over. Call it once per [`Effect::Flush`].
     pub fn on_flushed(&mut self, now: Time, token: u64, result: Result<(), String>) {
-        let result = result.or_else(|cause| match planted(Plant::TrustsFailedSync) {
-            true => Ok(()),
-            false => Err(cause),
+        let result = result.or_else(|cause| {
+            if planted(Plant::TrustsFailedSync) {
+                Ok(())
+            } else {
+                Err(cause)
+            }
         });
         self.finish_sync(now, token, &result);
         self.after_verb(now);

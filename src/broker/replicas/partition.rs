@@ -173,9 +173,12 @@ impl Partition {
 
     /// Up to where committed records can be read: every transaction below has ended.
     pub fn last_stable(&self) -> Offset {
-        let stable = |log: &Log| match planted(Plant::ReadsUnstable) {
-            true => self.high_watermark,
-            false => log.last_stable(self.high_watermark),
+        let stable = |log: &Log| {
+            if planted(Plant::ReadsUnstable) {
+                self.high_watermark
+            } else {
+                log.last_stable(self.high_watermark)
+            }
         };
         self.log.as_ref().map_or(self.high_watermark, stable)
     }

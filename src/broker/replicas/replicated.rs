@@ -137,9 +137,10 @@ impl Replicas {
         cut: Cut,
         (leader, epoch): (BrokerId, LeaderEpoch),
     ) {
-        let cause = match cut.to < log_end {
-            true => format!("broker {leader}, its leader in epoch {epoch}, has other records"),
-            false => format!("the log of its leader, broker {leader}, begins there"),
+        let cause = if cut.to < log_end {
+            format!("broker {leader}, its leader in epoch {epoch}, has other records")
+        } else {
+            format!("the log of its leader, broker {leader}, begins there")
         };
         let Some(topic) = self.topics.get(&key.0) else {
             return;

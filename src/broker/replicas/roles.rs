@@ -36,12 +36,11 @@ impl Replicas {
             return;
         };
         self.make_room(key, &image);
-        match image.replicas.contains(&node.config.id) {
-            true => self.host(node, now, key, &image),
-            false => {
-                self.forget_last_run(key);
-                self.host_no_more(node, key, &image);
-            }
+        if image.replicas.contains(&node.config.id) {
+            self.host(node, now, key, &image)
+        } else {
+            self.forget_last_run(key);
+            self.host_no_more(node, key, &image);
         }
         self.touch(key);
         self.unshown.touch(key.0);
@@ -89,10 +88,7 @@ impl Replicas {
         partition.leader_epoch = image.leader_epoch;
         let leads = image.leader == Some(me);
         let Some(log) = partition.log.as_mut() else {
-            partition.role = match leads {
-                true => Role::Offline,
-                false => Role::Idle,
-            };
+            partition.role = if leads { Role::Offline } else { Role::Idle };
             return;
         };
         let assignment = assignment(image);

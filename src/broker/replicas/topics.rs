@@ -291,28 +291,31 @@ impl Replicas {
     fn log_config(&self, node: &Node, settings: &TopicSettings) -> LogConfig {
         let expiration = node.number("producer.id.expiration.ms");
         let unlimited = (-1, -1);
-        let (retention_ms, retention_bytes) = match settings.delete {
-            true => (
+        let (retention_ms, retention_bytes) = if settings.delete {
+            (
                 settings.retention_ms.unwrap_or(-1),
                 settings
                     .retention_bytes
                     .map_or(-1, |bytes| i64::try_from(bytes).unwrap_or(i64::MAX)),
-            ),
-            false => unlimited,
+            )
+        } else {
+            unlimited
         };
         LogConfig {
             segment_bytes: settings.segment_bytes,
             segment_index_bytes: settings.segment_index_bytes,
-            segment_ms: match settings.compact {
+            segment_ms: if settings.compact {
                 // What waits in the active segment cannot be cleaned.
-                true => settings.segment_ms.min(settings.max_compaction_lag_ms),
-                false => settings.segment_ms,
+                settings.segment_ms.min(settings.max_compaction_lag_ms)
+            } else {
+                settings.segment_ms
             },
             index_interval_bytes: settings.index_interval_bytes,
             max_message_bytes: settings.max_message_bytes,
-            timestamp_type: match settings.log_append_time {
-                true => TimestampType::LogAppendTime,
-                false => TimestampType::CreateTime,
+            timestamp_type: if settings.log_append_time {
+                TimestampType::LogAppendTime
+            } else {
+                TimestampType::CreateTime
             },
             retention_ms,
             retention_bytes,

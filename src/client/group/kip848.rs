@@ -88,9 +88,10 @@ impl GroupConsumer {
     pub(super) fn modern_wakeup(&self) -> Option<Time> {
         let modern = matches!(self.config.protocol, GroupProtocol::Consumer { .. });
         let stable = self.member.state == MemberState::Stable;
-        let next = match self.modern.next_told > self.last_step {
-            true => self.member.next_heartbeat.min(self.modern.next_told),
-            false => self.member.next_heartbeat,
+        let next = if self.modern.next_told > self.last_step {
+            self.member.next_heartbeat.min(self.modern.next_told)
+        } else {
+            self.member.next_heartbeat
         };
         Some(next).filter(|_| modern && stable)
     }

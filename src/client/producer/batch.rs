@@ -53,9 +53,10 @@ enum Contents {
 impl Batch {
     pub fn new(now: Time, codec: Codec, transactional: bool) -> Batch {
         let builder = BatchBuilder::new().codec(codec);
-        let builder = match transactional {
-            true => builder.transactional(),
-            false => builder,
+        let builder = if transactional {
+            builder.transactional()
+        } else {
+            builder
         };
         Batch {
             contents: Contents::Filling(builder),

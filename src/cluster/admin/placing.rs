@@ -213,9 +213,10 @@ impl Wish {
 
     fn fulfilled(&self) -> String {
         let Wish { of, broker, .. } = self;
-        match self.unclean {
-            true => format!("{of} has a leader again; records that only others had are lost."),
-            false => format!("Broker {broker} leads {of} and is its preferred leader."),
+        if self.unclean {
+            format!("{of} has a leader again; records that only others had are lost.")
+        } else {
+            format!("Broker {broker} leads {of} and is its preferred leader.")
         }
     }
 }
@@ -267,9 +268,10 @@ fn gone(broker: BrokerId) -> String {
 
 fn list(brokers: &[BrokerId]) -> String {
     let numbers: Vec<String> = brokers.iter().map(BrokerId::to_string).collect();
-    match numbers.is_empty() {
-        true => "none".to_owned(),
-        false => numbers.join(","),
+    if numbers.is_empty() {
+        "none".to_owned()
+    } else {
+        numbers.join(",")
     }
 }
 

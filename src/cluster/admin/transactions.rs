@@ -57,9 +57,10 @@ fn sentence(request: &AbortRequest, answer: &AbortAnswer) -> String {
     match request {
         AbortRequest::OfId(id) => {
             let id = one_line(id);
-            match answer.was_open {
-                true => format!("The transaction of {id} is aborted, and its producer is fenced."),
-                false => format!("{id} had no open transaction; its producer is fenced."),
+            if answer.was_open {
+                format!("The transaction of {id} is aborted, and its producer is fenced.")
+            } else {
+                format!("{id} had no open transaction; its producer is fenced.")
             }
         }
         AbortRequest::Hanging {

@@ -142,12 +142,11 @@ impl Brokers {
         let others = self.others_run(id);
         let member = self.alive(id)?;
         member.again = false;
-        match member.stop(ASKED, others) {
-            true => {
-                self.mark_resumed(id);
-                Ok(Step::Waits(id, Until::Ended))
-            }
-            false => Err(busy(id)),
+        if member.stop(ASKED, others) {
+            self.mark_resumed(id);
+            Ok(Step::Waits(id, Until::Ended))
+        } else {
+            Err(busy(id))
         }
     }
 
@@ -223,9 +222,10 @@ impl Brokers {
         if both_ways {
             self.change_link(to, from, |wire| wire.cut = true, kind);
         }
-        let sentence = match both_ways {
-            true => format!("Nothing gets through between brokers {from} and {to}."),
-            false => format!("Nothing from broker {from} reaches broker {to}."),
+        let sentence = if both_ways {
+            format!("Nothing gets through between brokers {from} and {to}.")
+        } else {
+            format!("Nothing from broker {from} reaches broker {to}.")
         };
         Ok(Step::Done(sentence))
     }
@@ -297,12 +297,13 @@ impl Brokers {
     fn check_link(&mut self, a: BrokerId, b: BrokerId) -> Result<(), Failure> {
         self.member(a)?;
         self.member(b)?;
-        match a == b {
-            true => Err(failed(
+        if a == b {
+            Err(failed(
                 "NO_SUCH_LINK",
                 format!("broker {a} needs no link to itself"),
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     }
 
@@ -349,15 +350,16 @@ impl Brokers {
                 what_to_do: format!("Stop it first: `klar ctl stop {id}`."),
             });
         }
-        match self.recipe.roster.voters.contains(&id) {
-            true => Err(Failure {
+        if self.recipe.roster.voters.contains(&id) {
+            Err(Failure {
                 name: "BROKER_VOTES".into(),
                 what: format!(
                     "broker {id} is one of those who elect the controller, and they stay the same"
                 ),
                 what_to_do: "Remove a broker that was added later.".into(),
-            }),
-            false => Ok(()),
+            })
+        } else {
+            Ok(())
         }
     }
 
@@ -392,9 +394,10 @@ impl Brokers {
     /// A broker that has a thread.
     fn alive(&mut self, id: BrokerId) -> Result<&mut Member, Failure> {
         let member = self.member(id)?;
-        match member.is_alive() {
-            true => Ok(member),
-            false => Err(not_running(id, &member.state)),
+        if member.is_alive() {
+            Ok(member)
+        } else {
+            Err(not_running(id, &member.state))
         }
     }
 

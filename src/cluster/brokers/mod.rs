@@ -215,9 +215,10 @@ impl Brokers {
                 let (links, real) = (&self.links, self.pace.is_real());
                 let wire = |from, to| links.wire(End::Broker(from), End::Broker(to));
                 let is_good = |a, b| wire(a, b).is_perfect() && wire(b, a).is_perfect();
-                match member.show(picture, |a, b| !real || !is_good(a, b)) {
-                    true => News::Picture(broker, look),
-                    false => News::Murmur(broker, look),
+                if member.show(picture, |a, b| !real || !is_good(a, b)) {
+                    News::Picture(broker, look)
+                } else {
+                    News::Murmur(broker, look)
                 }
             }
             Report::Same => News::Same(broker),

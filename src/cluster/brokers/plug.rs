@@ -160,9 +160,10 @@ impl Brokers {
         }
         let trouble = loss.trouble.as_ref();
         failures.extend(trouble.map(|why| format!("not every file could be cut: {why}")));
-        let concluded = match failures.is_empty() {
-            true => Concluded::done(plug.id, told(plug.ran, loss)),
-            false => Concluded::failed(plug.id, failed("PLUG", failures.join("; "))),
+        let concluded = if failures.is_empty() {
+            Concluded::done(plug.id, told(plug.ran, loss))
+        } else {
+            Concluded::failed(plug.id, failed("PLUG", failures.join("; ")))
         };
         self.concluded.push(concluded);
     }

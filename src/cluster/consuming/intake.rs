@@ -114,9 +114,10 @@ impl Intake {
         match self {
             Intake::Member(member) => {
                 for view in member.assignment() {
-                    match paused {
-                        true => member.pause(&view.topic, view.partition),
-                        false => member.resume(&view.topic, view.partition),
+                    if paused {
+                        member.pause(&view.topic, view.partition)
+                    } else {
+                        member.resume(&view.topic, view.partition)
                     };
                 }
             }

@@ -264,9 +264,10 @@ impl Worker {
             }
             polls += 1;
         }
-        self.pace.next_step = match self.plan.rate > 0.0 {
-            true => now.plus_ms(STEP_MS),
-            false => now,
+        self.pace.next_step = if self.plan.rate > 0.0 {
+            now.plus_ms(STEP_MS)
+        } else {
+            now
         };
         self.pace.forgive_debt(now, self.records);
         polls > 0 || self.records > before

@@ -95,19 +95,19 @@ async fn explain(
         return Ok(sent - found);
     }
     let place = format!("{}-{partition} on {}", topic.to(), job.order.to.name);
-    let what = match found == sent {
-        true => format!("the records of {place} differ from those that were sent"),
-        false => format!(
+    let what = if found == sent {
+        format!("the records of {place} differ from those that were sent")
+    } else {
+        format!(
             "{place} has {} of the copy's {}",
             count(found),
             counted(sent, "record")
-        ),
+        )
     };
-    let what_to_do = match start > lane.written.0 {
-        true => {
-            "The target has deleted the oldest ones. Delete the topic there, and copy it with a longer retention"
-        }
-        false => "Delete the topic there, and start over",
+    let what_to_do = if start > lane.written.0 {
+        "The target has deleted the oldest ones. Delete the topic there, and copy it with a longer retention"
+    } else {
+        "Delete the topic there, and start over"
     };
     Err(failure("CHECK_FAILED", what, what_to_do))
 }

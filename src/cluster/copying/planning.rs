@@ -23,9 +23,10 @@ const INTERNAL: [&str; 3] = [
 pub async fn plan(job: &mut Job<'_>) -> Result<(CopyForecast, Journal, JournalFile), Failure> {
     let clusters = [&*job.source.cluster_id, &*job.target.cluster_id];
     let file = JournalFile::find(&job.order.data_dir, clusters, &job.order.plan)?;
-    let unfinished = match job.order.start_over {
-        true => None,
-        false => file.journal()?,
+    let unfinished = if job.order.start_over {
+        None
+    } else {
+        file.journal()?
     };
     let mut forecast = CopyForecast::default();
     let mut journal = match unfinished {

@@ -259,9 +259,10 @@ impl Writer<'_> {
     async fn send_round(&mut self) -> Result<(), Failure> {
         let mut round = std::mem::take(&mut self.round);
         for (partition, batch) in &round.batches {
-            match batch.records.is_empty() {
-                true => self.lane(*partition).done = batch.after,
-                false => self.lane(*partition).announce(batch.after, &batch.offsets),
+            if batch.records.is_empty() {
+                self.lane(*partition).done = batch.after
+            } else {
+                self.lane(*partition).announce(batch.after, &batch.offsets)
             }
         }
         round.batches.retain(|_, batch| !batch.records.is_empty());

@@ -78,9 +78,12 @@ fn state_of(picture: &ClusterSnapshot) -> String {
     let brokers = brokers.map(|broker| format!("{} {}", broker.id, words(&broker.state)));
     let mut lines = vec![format!("brokers: {}", listed(brokers))];
     if !picture.links.is_empty() {
-        let links = picture.links.iter().map(|link| match link.cut {
-            true => format!("{} → {} cut", link.from, link.to),
-            false => format!("{} → {} {} ms slower", link.from, link.to, link.delay_ms),
+        let links = picture.links.iter().map(|link| {
+            if link.cut {
+                format!("{} → {} cut", link.from, link.to)
+            } else {
+                format!("{} → {} {} ms slower", link.from, link.to, link.delay_ms)
+            }
         });
         lines.push(format!("links: {}", listed(links)));
     }

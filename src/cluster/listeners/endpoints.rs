@@ -26,9 +26,10 @@ pub fn elements(text: &str) -> Result<Vec<&str>, String> {
         return Ok(Vec::new());
     }
     let elements: Vec<&str> = text.split(',').map(str::trim).collect();
-    match elements.iter().any(|element| element.is_empty()) {
-        true => Err("an element of the list is empty: remove the comma".to_owned()),
-        false => Ok(elements),
+    if elements.iter().any(|element| element.is_empty()) {
+        Err("an element of the list is empty: remove the comma".to_owned())
+    } else {
+        Ok(elements)
     }
 }
 

@@ -280,9 +280,10 @@ impl Planned {
         let is_v6 = advertise.host.parse::<Ipv6Addr>().is_ok();
         Planned {
             name: EXTERNAL.to_owned(),
-            ip: match is_v6 {
-                true => Ipv6Addr::UNSPECIFIED.into(),
-                false => Ipv4Addr::UNSPECIFIED.into(),
+            ip: if is_v6 {
+                Ipv6Addr::UNSPECIFIED.into()
+            } else {
+                Ipv4Addr::UNSPECIFIED.into()
             },
             port: exactly(advertise.port),
             advertised: Some(Advertised {

@@ -237,9 +237,10 @@ impl Transacting {
         }
         self.ended += 1;
         let one_in = u64::from(self.aborts_one_in);
-        match one_in > 0 && self.ended.is_multiple_of(one_in) {
-            true => self.abort_soon(now, machine),
-            false => self.verb(now, machine.commit().is_ok()),
+        if one_in > 0 && self.ended.is_multiple_of(one_in) {
+            self.abort_soon(now, machine)
+        } else {
+            self.verb(now, machine.commit().is_ok())
         }
     }
 

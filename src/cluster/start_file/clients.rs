@@ -176,9 +176,10 @@ impl RawProducer {
                 || self.abort_one_in.is_some();
             let why =
                 "transaction_timeout_ms, commit_after_ms and abort_one_in need a transactional_id";
-            return match others {
-                true => Err(wrong(self.topic.span(), why)),
-                false => Ok(None),
+            return if others {
+                Err(wrong(self.topic.span(), why))
+            } else {
+                Ok(None)
             };
         };
         let timeout_ms = self

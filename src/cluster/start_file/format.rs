@@ -212,11 +212,12 @@ impl StartFile {
             ));
         }
         let records: usize = self.topics.iter().map(|topic| topic.records.len()).sum();
-        match records > RECORDS {
-            true => Err(format!(
+        if records > RECORDS {
+            Err(format!(
                 "{records} records: a start file has at most {RECORDS}"
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     }
 }

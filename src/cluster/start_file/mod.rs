@@ -259,12 +259,13 @@ async fn apply(way: &Way, from: StartFrom) -> ErrandEnd {
         report.fail("the rest", failure);
     }
     let name = from.name();
-    let result = match report.is_empty() {
-        true => Ok(Done {
+    let result = if report.is_empty() {
+        Ok(Done {
             sentence: format!("Nothing to change: everything in {name} is there."),
             ..Done::default()
-        }),
-        false => report.conclude(&format!("The cluster has what {name} describes")),
+        })
+    } else {
+        report.conclude(&format!("The cluster has what {name} describes"))
     };
     ErrandEnd {
         made: Made {
@@ -296,12 +297,13 @@ async fn reset(way: &Way, from: StartFrom) -> ErrandEnd {
     let is_cleared = report.cleared;
     let name = from.name();
     let took_ms = begun.elapsed().as_millis();
-    let result = match report.is_empty() {
-        true => Ok(Done {
+    let result = if report.is_empty() {
+        Ok(Done {
             sentence: format!("Nothing to change: the cluster is as {name} describes it."),
             ..Done::default()
-        }),
-        false => report.conclude(&format!("Back to {name} after {took_ms} ms")),
+        })
+    } else {
+        report.conclude(&format!("Back to {name} after {took_ms} ms"))
     };
     ErrandEnd {
         made: Made {
@@ -319,12 +321,13 @@ async fn remove(way: &Way, made: Made) -> ErrandEnd {
     if let Err(failure) = clear::remove(way, &made, &mut report).await {
         report.fail("the rest", failure);
     }
-    let result = match report.is_empty() {
-        true => Ok(Done {
+    let result = if report.is_empty() {
+        Ok(Done {
             sentence: format!("Nothing of {} was left.", made.name),
             ..Done::default()
-        }),
-        false => report.conclude(&format!("{} is gone", made.name)),
+        })
+    } else {
+        report.conclude(&format!("{} is gone", made.name))
     };
     let removed = result.is_ok().then_some(made.name);
     ErrandEnd {

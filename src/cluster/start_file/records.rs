@@ -191,9 +191,8 @@ pub fn read(path: &Path, room: &mut u64) -> Result<Vec<RecordLine>, String> {
         if line.is_empty() {
             continue;
         }
-        records.push(match is_json {
-            false => RecordLine::of_value(line),
-            true => serde_json::from_slice(line).map_err(|error| {
+        records.push(if is_json {
+            serde_json::from_slice(line).map_err(|error| {
                 let why = error.to_string();
                 let why = why.split(" at line ").next().unwrap_or_default();
                 format!(
@@ -201,7 +200,9 @@ pub fn read(path: &Path, room: &mut u64) -> Result<Vec<RecordLine>, String> {
                     path.display(),
                     super::in_words(why)
                 )
-            })?,
+            })?
+        } else {
+            RecordLine::of_value(line)
         });
     }
     Ok(records)

@@ -65,9 +65,10 @@ impl Report {
             }
         };
         let what_to_do = first.what_to_do.trim_end_matches('.');
-        let already = match self.done.is_empty() {
-            true => "Nothing was changed".to_owned(),
-            false => format!("Done were: {done}"),
+        let already = if self.done.is_empty() {
+            "Nothing was changed".to_owned()
+        } else {
+            format!("Done were: {done}")
         };
         Err(Failure {
             name: first.name.clone(),

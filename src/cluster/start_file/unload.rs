@@ -32,9 +32,10 @@ pub fn spans(topic: &TopicSnapshot, most: u64) -> Vec<(Place, Span)> {
     };
     let all: u64 = topic.partitions.iter().map(length).sum();
     let span = |p: &crate::inspect::PartitionSnapshot| {
-        let share = match all > most {
-            true => u128::from(length(p)) * u128::from(most) / u128::from(all),
-            false => u128::from(length(p)),
+        let share = if all > most {
+            u128::from(length(p)) * u128::from(most) / u128::from(all)
+        } else {
+            u128::from(length(p))
         };
         let end = p.high_watermark;
         let start = Offset(end.0 - i64::try_from(share).unwrap_or(i64::MAX));

@@ -315,9 +315,10 @@ pub async fn find_spans(
             let offset = answer.map_err(|error| no_offset(plan, partition, &error))?;
             let span = spans.entry(partition);
             let span = span.or_insert((Offset(0), Offset(i64::MAX)));
-            match is_end {
-                false => span.0 = span.0.max(offset),
-                true => span.1 = span.1.min(offset),
+            if is_end {
+                span.1 = span.1.min(offset)
+            } else {
+                span.0 = span.0.max(offset)
             }
         }
         let is_first = asked.is_empty() && spans.len() == 1 && plan.partition.is_none();

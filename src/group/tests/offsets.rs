@@ -150,9 +150,10 @@ fn a_group_outlives_its_last_offset_until_it_is_deleted_or_found_empty() {
             forget(&mut world);
             assert_eq!(world.committed(), None);
             assert_eq!(world.state(), ClassicState::Empty);
-            match deletes {
-                true => assert_eq!(world.delete(), Ok(())),
-                false => world.pass(1_000),
+            if deletes {
+                assert_eq!(world.delete(), Ok(()))
+            } else {
+                world.pass(1_000)
             }
             assert_eq!(world.delete(), Err(Refusal::GroupNotFound));
         }

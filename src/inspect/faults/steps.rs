@@ -96,9 +96,10 @@ impl Fault {
         };
         let well = |label: &str| stretch(None, Leads::Everybody, label.to_owned());
         if self.alone || self.was_not_missed() || self.is_plug() {
-            let down = match self.led.is_empty() {
-                true => "it is away".to_owned(),
-                false => format!("nobody answers for {}", self.led_there()),
+            let down = if self.led.is_empty() {
+                "it is away".to_owned()
+            } else {
+                format!("nobody answers for {}", self.led_there())
             };
             let mut all = vec![stretch(self.back, Leads::Nobody, down)];
             all.extend(self.back.map(|_| well("")));
@@ -106,12 +107,11 @@ impl Fault {
         }
         let down: Vec<&Place> = self.down().map(|(place, _)| place).collect();
         if down.is_empty() {
-            return match self.is_taken_over() {
-                true => vec![well("every partition has a leader")],
-                false => {
-                    let label = format!("nobody leads {}", self.led_there());
-                    vec![stretch(None, Leads::Nobody, label)]
-                }
+            return if self.is_taken_over() {
+                vec![well("every partition has a leader")]
+            } else {
+                let label = format!("nobody leads {}", self.led_there());
+                vec![stretch(None, Leads::Nobody, label)]
             };
         }
         let label = format!("nobody leads {}", self.partitions(&down));

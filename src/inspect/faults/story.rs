@@ -140,9 +140,10 @@ impl Fault {
     pub(super) fn written(&self) -> Option<(Time, bool)> {
         let acked: Vec<Time> = self.users().filter_map(|(_, fell)| fell.acked).collect();
         let all = acked.len() == self.users().count();
-        let time = match all {
-            true => acked.into_iter().max(),
-            false => acked.into_iter().min(),
+        let time = if all {
+            acked.into_iter().max()
+        } else {
+            acked.into_iter().min()
         };
         Some((time?, all))
     }
@@ -230,9 +231,10 @@ impl Fault {
         if !self.is_taken_over() {
             return "Its partitions wait for another leader.".to_owned();
         }
-        match self.fell.is_empty() {
-            true => format!("{it} led no partition, so nobody had to take over."),
-            false => format!("{it} led internal partitions only."),
+        if self.fell.is_empty() {
+            format!("{it} led no partition, so nobody had to take over.")
+        } else {
+            format!("{it} led internal partitions only.")
         }
     }
 
@@ -267,9 +269,10 @@ impl Fault {
         let says_so = self.alone || self.was_not_missed() || self.leads_again();
         let says_so = says_so && !self.is_plug();
         if let Some(back) = self.back.filter(|_| !says_so) {
-            let it = match self.is_plug() {
-                true => "Everything".to_owned(),
-                false => brokers_first(&self.brokers),
+            let it = if self.is_plug() {
+                "Everything".to_owned()
+            } else {
+                brokers_first(&self.brokers)
             };
             felt.push(format!("{it} was back after {}.", self.after(back)));
         }
@@ -286,21 +289,23 @@ impl Fault {
             return String::new();
         }
         if let Some(back) = self.back.filter(|_| self.was_not_missed()) {
-            return match self.led.is_empty() {
-                true => String::new(),
-                false => format!(
+            return if self.led.is_empty() {
+                String::new()
+            } else {
+                format!(
                     "{} answered nobody for {}.",
                     self.led_there(),
                     self.after(back)
-                ),
+                )
             };
         }
         let (leaderless, down) = (self.leaderless(), self.down().map(|(place, _)| place));
         let down: Vec<&Place> = down.collect();
         if !leaderless.is_empty() || down.is_empty() && !self.is_taken_over() {
-            let places = match leaderless.is_empty() {
-                true => self.led_there(),
-                false => self.partitions(&leaderless),
+            let places = if leaderless.is_empty() {
+                self.led_there()
+            } else {
+                self.partitions(&leaderless)
             };
             return format!("{places} can be neither written nor read.");
         }

@@ -111,9 +111,10 @@ pub fn register(
             ..before.clone()
         };
         let epoch = before.epoch;
-        let records = match amended == *before {
-            true => Vec::new(),
-            false => vec![Record::RegisterBroker(amended)],
+        let records = if amended == *before {
+            Vec::new()
+        } else {
+            vec![Record::RegisterBroker(amended)]
         };
         return Ok(Registered { records, epoch });
     }
@@ -253,9 +254,10 @@ fn next_step(facts: Facts, sessions: &Sessions, broker: &BrokerImage, beat: &Hea
     }
     if broker.in_controlled_shutdown {
         let known = || sessions.shutdown_is_known(facts.image, broker.id);
-        return match !leads() && known() {
-            true => Next::ShutDownNow,
-            false => Next::Same,
+        return if !leads() && known() {
+            Next::ShutDownNow
+        } else {
+            Next::Same
         };
     }
     match beat {

@@ -48,11 +48,12 @@ pub fn alter_quotas(
             value: value.map(Into::into),
         });
     }
-    match facts.image.clients().quotas().count() >= MAX_KEPT {
-        true => Err(Refusal::Policy(format!(
+    if facts.image.clients().quotas().count() >= MAX_KEPT {
+        Err(Refusal::Policy(format!(
             "{MAX_KEPT} entities have quotas already."
-        ))),
-        false => Ok(records),
+        )))
+    } else {
+        Ok(records)
     }
 }
 
@@ -98,9 +99,10 @@ fn check_quota(key: &str, value: f64, fraction: bool) -> Result<(), Refusal> {
     if value <= 0.0 {
         return refuse(format!("Quota {key} must be greater than 0"));
     }
-    match fraction || value.fract() == 0.0 {
-        true => Ok(()),
-        false => refuse(format!("{key} cannot be a fractional value.")),
+    if fraction || value.fract() == 0.0 {
+        Ok(())
+    } else {
+        refuse(format!("{key} cannot be a fractional value."))
     }
 }
 

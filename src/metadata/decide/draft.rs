@@ -88,9 +88,10 @@ impl<'a> Draft<'a> {
             now,
             live,
             min_insync: rules.min_insync,
-            election: match rules.unclean || planted(Plant::ElectsUnclean) {
-                true => Election::Unclean,
-                false => Election::Needed,
+            election: if rules.unclean || planted(Plant::ElectsUnclean) {
+                Election::Unclean
+            } else {
+                Election::Needed
             },
             replicas: now.replicas.clone(),
             isr: now.isr.clone(),
@@ -180,9 +181,10 @@ impl<'a> Draft<'a> {
     /// Who leads, and whether records may be lost by it.
     fn elect(&self, elr: &[BrokerId], last_known: &[BrokerId]) -> (Option<BrokerId>, bool) {
         let eligible = |broker: BrokerId| {
-            let clean = match self.isr.is_empty() {
-                true => elr.contains(&broker),
-                false => self.isr.contains(&broker),
+            let clean = if self.isr.is_empty() {
+                elr.contains(&broker)
+            } else {
+                self.isr.contains(&broker)
             };
             clean && self.live.has(broker)
         };

@@ -43,9 +43,10 @@ impl Stripes {
                 broker: broker.id,
                 rack,
             };
-            match broker.fenced {
-                true => fenced.push(place),
-                false => live.push(place),
+            if broker.fenced {
+                fenced.push(place)
+            } else {
+                live.push(place)
             }
         }
         // The last bytes of an id are random in every form of it.

@@ -386,12 +386,11 @@ impl Model {
     fn restart(&mut self, broker: i32) {
         let mut again = self.rig.newcomer(broker, None);
         let whole = self.random.random_bool(0.5);
-        match whole {
-            true => again.previous_epoch = self.rig.epoch(broker),
-            false => {
-                let log = self.log(id(broker));
-                *log = log.saturating_sub(1);
-            }
+        if whole {
+            again.previous_epoch = self.rig.epoch(broker)
+        } else {
+            let log = self.log(id(broker));
+            *log = log.saturating_sub(1);
         }
         if self
             .leader
@@ -426,9 +425,10 @@ impl Model {
     }
 
     fn elect(&mut self) {
-        let kind = match self.random.random_bool(0.05) {
-            true => ElectionType::Unclean,
-            false => ElectionType::Preferred,
+        let kind = if self.random.random_bool(0.05) {
+            ElectionType::Unclean
+        } else {
+            ElectionType::Preferred
         };
         if let Ok(records) = elect_leader(self.rig.facts(), "t", PartitionIndex(0), kind) {
             self.decide(&records);

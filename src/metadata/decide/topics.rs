@@ -232,11 +232,12 @@ pub(super) fn check_assignment(facts: Facts, replicas: &[BrokerId]) -> Result<()
 
 /// Refuses a topic of more than [`MAX_PARTITIONS_PER_TOPIC`].
 pub(super) fn check_topic_size(partitions: i32) -> Result<(), Refusal> {
-    match partitions > MAX_PARTITIONS_PER_TOPIC {
-        true => Err(Refusal::Policy(format!(
+    if partitions > MAX_PARTITIONS_PER_TOPIC {
+        Err(Refusal::Policy(format!(
             "A topic has at most {MAX_PARTITIONS_PER_TOPIC} partitions."
-        ))),
-        false => Ok(()),
+        )))
+    } else {
+        Ok(())
     }
 }
 

@@ -248,9 +248,10 @@ impl Network {
         }
         self.say(|| format!("{id} is killed, power loss {power_loss}"));
         let (synced, end) = (self.nodes[&id].disk.synced, self.nodes[&id].disk.log.len());
-        let kept = match power_loss {
-            true => self.random.random_range(synced..=end),
-            false => end,
+        let kept = if power_loss {
+            self.random.random_range(synced..=end)
+        } else {
+            end
         };
         let node = self.node(id);
         node.quorum = None;
@@ -617,9 +618,10 @@ impl Network {
         self.number += 1;
         let fresh = self.number;
         let connection = *self.connections.entry(wire).or_insert(fresh);
-        let request = match self.weather.encoded {
-            true => encoded(request),
-            false => request,
+        let request = if self.weather.encoded {
+            encoded(request)
+        } else {
+            request
         };
         if let Some(at) = self.arrival(from, to) {
             self.push(at, Event::Asked(wire, connection, request));
@@ -754,9 +756,10 @@ impl Network {
     }
 
     fn reply(&mut self, wire: Wire, connection: u64, answer: Answer) {
-        let answer = match self.weather.encoded {
-            true => answer_encoded(answer),
-            false => answer,
+        let answer = if self.weather.encoded {
+            answer_encoded(answer)
+        } else {
+            answer
         };
         if let Some(at) = self.arrival(wire.1, wire.0) {
             self.push(at, Event::Answered(wire, connection, answer));

@@ -286,10 +286,7 @@ fn the_high_watermark_waits_for_a_record_of_the_epoch() {
 fn no_request_makes_a_member_panic() {
     for seed in 0..300 {
         let mut random = SmallRng::seed_from_u64(seed);
-        let (mut quorum, disk) = match random.random() {
-            true => member(),
-            false => leader(),
-        };
+        let (mut quorum, disk) = if random.random() { member() } else { leader() };
         let mut now = Time(2_000_000);
         for _ in 0..40 {
             now = now.plus_ms(random.random_range(0..200));

@@ -657,9 +657,10 @@ impl World {
             3 | 4 => {
                 // What keeps its session is unfenced again; what is down is found out.
                 for (id, node) in &self.nodes {
-                    match node.up {
-                        true => self.controller.unfence(*id),
-                        false => self.controller.fence(*id),
+                    if node.up {
+                        self.controller.unfence(*id)
+                    } else {
+                        self.controller.fence(*id)
                     }
                 }
             }

@@ -177,12 +177,11 @@ impl Passage {
         Box::pin(async {
             let mut neighbours = self.neighbours.clone();
             self.cross(&mut neighbours, from, to, cargo).await?;
-            match self.wait_at_gate(&mut neighbours, from, to, cargo).await {
-                true => Ok(()),
-                false => {
-                    self.cross(&mut neighbours, from, to, cargo).await?;
-                    Err(WireFailed)
-                }
+            if self.wait_at_gate(&mut neighbours, from, to, cargo).await {
+                Ok(())
+            } else {
+                self.cross(&mut neighbours, from, to, cargo).await?;
+                Err(WireFailed)
             }
         })
         .await

@@ -28,9 +28,10 @@ pub(super) struct KeyMap {
 impl KeyMap {
     /// A map for this many records, or for as many as `memory_bytes` have room for.
     pub fn new(records: u64, memory_bytes: u64, load_factor: f64, seed: u64) -> KeyMap {
-        let load = match load_factor.is_nan() {
-            true => *LOAD.end(),
-            false => load_factor.clamp(*LOAD.start(), *LOAD.end()),
+        let load = if load_factor.is_nan() {
+            *LOAD.end()
+        } else {
+            load_factor.clamp(*LOAD.start(), *LOAD.end())
         };
         let room = memory_bytes.clamp(LEAST_BYTES, MOST_BYTES) / PLACE_BYTES;
         let wanted = (records as f64 / load) as u64;

@@ -225,9 +225,10 @@ impl Cleaning {
             due = batch.header().next_offset();
         }
         self.on_read(position - from);
-        self.at = match position < source.bytes {
-            true => (n, position, due),
-            false => (n + 1, 0, source.end),
+        self.at = if position < source.bytes {
+            (n, position, due)
+        } else {
+            (n + 1, 0, source.end)
         };
         if full {
             self.begin_to_copy();
@@ -278,14 +279,16 @@ impl Cleaning {
         self.on_read(position - from);
         let written = output.write(disk);
         self.moved += written.map_err(|error| self.cannot("write", &error))?;
-        self.at = match position < source.bytes {
-            true => (n, position, due),
-            false => (n + 1, 0, source.end),
+        self.at = if position < source.bytes {
+            (n, position, due)
+        } else {
+            (n + 1, 0, source.end)
         };
         self.output = Some(output);
-        match self.at.0 == group.end {
-            true => self.end_group(disk, group),
-            false => Ok(()),
+        if self.at.0 == group.end {
+            self.end_group(disk, group)
+        } else {
+            Ok(())
         }
     }
 
@@ -310,9 +313,10 @@ impl Cleaning {
         let before = u64::try_from(header.record_count).unwrap_or(0);
         self.tally.records_before += before;
         let control = header.is_control();
-        let needless = match control {
-            true => self.transactions.on_marker(batch),
-            false => self.transactions.on_batch(header),
+        let needless = if control {
+            self.transactions.on_marker(batch)
+        } else {
+            self.transactions.on_batch(header)
         };
         // A marker that is the last word of a producer stays, for its epoch fences earlier ones.
         let needed = self.order.last_batches.need(header);
@@ -356,13 +360,13 @@ impl Cleaning {
             return false;
         };
         let expired = self.is_past_horizon(header) || planted(Plant::DropsTombstonesEarly);
-        let newest = self
-            .keys
-            .latest(key)
-            .is_none_or(|at| match planted(Plant::KeepsOlderValue) {
-                true => record.offset < at,
-                false => record.offset >= at,
-            });
+        let newest = self.keys.latest(key).is_none_or(|at| {
+            if planted(Plant::KeepsOlderValue) {
+                record.offset < at
+            } else {
+                record.offset >= at
+            }
+        });
         newest && (record.value.is_some() || !expired)
     }
 
@@ -418,9 +422,10 @@ impl Cleaning {
         merged: Option<Merged>,
     ) -> std::io::Result<()> {
         let scratch = &self.order.scratch;
-        let synced = match self.order.synced && !planted(Plant::SwapsUnsynced) {
-            true => Synced::Yes,
-            false => Synced::No,
+        let synced = if self.order.synced && !planted(Plant::SwapsUnsynced) {
+            Synced::Yes
+        } else {
+            Synced::No
         };
         // Without indexes it serves as well: they are made anew when somebody needs them.
         if segment.write_indexes(disk, scratch, true).is_err() {
@@ -446,9 +451,10 @@ fn sound<'a>(
     let batch = window.batch(position).map_err(|error| error.to_string())?;
     let batch = batch.map_err(|error| format!("at offset {due}: {error}"))?;
     let header = batch.header();
-    match header.base_offset == due && header.next_offset() > due && batch.crc_ok() {
-        true => Ok(batch),
-        false => Err(format!("the batch at offset {due} is damaged")),
+    if header.base_offset == due && header.next_offset() > due && batch.crc_ok() {
+        Ok(batch)
+    } else {
+        Err(format!("the batch at offset {due} is damaged"))
     }
 }
 

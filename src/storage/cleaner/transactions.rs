@@ -111,16 +111,15 @@ impl LastBatches {
         if !header.has_producer() {
             return false;
         }
-        match header.is_control() {
-            true => {
-                let marker = (
-                    header.producer_id,
-                    header.producer_epoch,
-                    header.max_timestamp_ms,
-                );
-                self.markers.binary_search(&marker).is_ok()
-            }
-            false => self.batches.binary_search(&header.base_offset).is_ok(),
+        if header.is_control() {
+            let marker = (
+                header.producer_id,
+                header.producer_epoch,
+                header.max_timestamp_ms,
+            );
+            self.markers.binary_search(&marker).is_ok()
+        } else {
+            self.batches.binary_search(&header.base_offset).is_ok()
         }
     }
 }

@@ -39,9 +39,10 @@ impl Buffers {
     /// A buffer of at least `len` bytes, whose contents do not matter.
     pub fn take(&self, len: usize) -> Buffer {
         let kept = KEPT_BYTES.contains(&len);
-        let mut bytes = match kept {
-            true => self.take.try_recv().unwrap_or_default(),
-            false => Vec::new(),
+        let mut bytes = if kept {
+            self.take.try_recv().unwrap_or_default()
+        } else {
+            Vec::new()
         };
         if bytes.len() < len {
             bytes = vec![0; len];

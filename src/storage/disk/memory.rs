@@ -352,12 +352,13 @@ fn not_found(path: &Path) -> io::Error {
 /// Refuses a name that file systems have no room for.
 fn check_name(path: &Path) -> io::Result<()> {
     let len = path.file_name().map_or(0, |name| name.len());
-    match len > NAME_BYTES {
-        true => Err(io::Error::new(
+    if len > NAME_BYTES {
+        Err(io::Error::new(
             io::ErrorKind::InvalidInput,
             format!("a name of {len} bytes"),
-        )),
-        false => Ok(()),
+        ))
+    } else {
+        Ok(())
     }
 }
 

@@ -17,9 +17,12 @@ const STACK_BYTES: usize = 128 * 1024;
 /// Syncs files and directories while `wanted`, and returns the results in order. A path that is gone was deleted in the
 /// meantime and needs no sync.
 pub fn sync_paths(paths: &[PathBuf], wanted: impl Fn() -> bool + Sync) -> Vec<io::Result<()>> {
-    let sync = |path: &PathBuf| match wanted() {
-        true => sync_path(path),
-        false => Err(io::Error::other("nobody wants it any more")),
+    let sync = |path: &PathBuf| {
+        if wanted() {
+            sync_path(path)
+        } else {
+            Err(io::Error::other("nobody wants it any more"))
+        }
     };
     let row = |paths: &[PathBuf]| -> Vec<io::Result<()>> { paths.iter().map(sync).collect() };
     let (first, others) = paths.split_at(paths.len().div_ceil(ROWS));

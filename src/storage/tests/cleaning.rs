@@ -622,9 +622,10 @@ proptest! {
                 }
                 Step::Restart { clean } => {
                     log.sync_now(&mut disk).unwrap();
-                    let opening = match clean {
-                        true => Opening::Clean(Box::new(log.close_clean(&mut disk).unwrap())),
-                        false => unclean(log.recovery_point().0),
+                    let opening = if clean {
+                        Opening::Clean(Box::new(log.close_clean(&mut disk).unwrap()))
+                    } else {
+                        unclean(log.recovery_point().0)
                     };
                     let producers = log.producers().clone();
                     let (again, recovered) = open(&mut disk, config(), opening);

@@ -340,9 +340,10 @@ impl Pair {
                 self.log.set_config(cold().into());
             }
             Step::Restart { clean } => {
-                let opening = match clean {
-                    true => Opening::Clean(Box::new(self.log.close_clean(&mut self.disk).unwrap())),
-                    false => unclean(self.log.recovery_point().0),
+                let opening = if clean {
+                    Opening::Clean(Box::new(self.log.close_clean(&mut self.disk).unwrap()))
+                } else {
+                    unclean(self.log.recovery_point().0)
                 };
                 self.log = open(&mut self.disk, cold(), opening).0;
             }

@@ -118,9 +118,10 @@ impl Service {
         prompt.call_method("Prompt", &"").await?;
         let answer = answers.next().await.ok_or(Error::InvalidReply)?;
         let (is_dismissed, _): (bool, OwnedValue) = answer.body().deserialize()?;
-        match is_dismissed {
-            true => Err(Error::Failure("the keyring was not unlocked".into())),
-            false => Ok(()),
+        if is_dismissed {
+            Err(Error::Failure("the keyring was not unlocked".into()))
+        } else {
+            Ok(())
         }
     }
 }

@@ -11,9 +11,10 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use crate::system::Hold;
 
 /// How ports are kept here. Where a bound socket keeps others from listening on its port, ours would, too.
-pub const HOLD: Hold = match cfg!(target_os = "linux") {
-    true => Hold::Beside,
-    false => Hold::Never,
+pub const HOLD: Hold = if cfg!(target_os = "linux") {
+    Hold::Beside
+} else {
+    Hold::Never
 };
 
 /// What asks a program to stop, heard from the moment this is made.

@@ -57,8 +57,9 @@ fn target(account: &str) -> Vec<u16> {
 /// The error of the last call, unless it only found nothing.
 fn unless_missing() -> io::Result<()> {
     let error = io::Error::last_os_error();
-    match error.raw_os_error() == Some(ERROR_NOT_FOUND.cast_signed()) {
-        true => Ok(()),
-        false => Err(error),
+    if error.raw_os_error() == Some(ERROR_NOT_FOUND.cast_signed()) {
+        Ok(())
+    } else {
+        Err(error)
     }
 }

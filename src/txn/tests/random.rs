@@ -222,9 +222,10 @@ impl Life {
                 if !lost {
                     self.mark(&marker, target);
                 }
-                match lost || loses && self.dice.one_in(8) {
-                    true => self.markers.on_lost(self.world.now, &marker, target),
-                    false => self.markers.on_written(&marker, target),
+                if lost || loses && self.dice.one_in(8) {
+                    self.markers.on_lost(self.world.now, &marker, target)
+                } else {
+                    self.markers.on_written(&marker, target)
                 }
             }
         }

@@ -45,9 +45,10 @@ impl Faults {
 
     /// A wrong timestamp is what the client hears of, whatever else is wrong.
     pub(super) fn code(&self) -> ErrorCode {
-        match self.untimely {
-            true => ErrorCode::InvalidTimestamp,
-            false => ErrorCode::InvalidRecord,
+        if self.untimely {
+            ErrorCode::InvalidTimestamp
+        } else {
+            ErrorCode::InvalidRecord
         }
     }
 
@@ -79,9 +80,10 @@ impl ProducedRules {
         if self.keys_required && record.key.is_none() {
             return Some(RecordFault::KeyMissing);
         }
-        match header.is_log_append_time() {
-            true => Some(RecordFault::LogAppendTime),
-            false => self.untimely(record.timestamp_ms),
+        if header.is_log_append_time() {
+            Some(RecordFault::LogAppendTime)
+        } else {
+            self.untimely(record.timestamp_ms)
         }
     }
 
@@ -104,9 +106,10 @@ impl ProducedRules {
     ) -> Result<i64, Refusal> {
         let mut faults = Faults::default();
         let told = [header.base_timestamp_ms, header.max_timestamp_ms];
-        let fault = match header.is_log_append_time() {
-            true => Some(RecordFault::LogAppendTime),
-            false => told.into_iter().find_map(|ms| self.untimely(ms)),
+        let fault = if header.is_log_append_time() {
+            Some(RecordFault::LogAppendTime)
+        } else {
+            told.into_iter().find_map(|ms| self.untimely(ms))
         };
         if let Some(fault) = fault {
             faults.add(0, fault, budget);

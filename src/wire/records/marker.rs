@@ -44,9 +44,10 @@ impl EndMarker {
         producer: ProducerId,
         epoch: ProducerEpoch,
     ) -> Result<Vec<u8>, BatchError> {
-        let kind = match self.committed {
-            true => ControlType::Commit,
-            false => ControlType::Abort,
+        let kind = if self.committed {
+            ControlType::Commit
+        } else {
+            ControlType::Abort
         };
         let mut key = VERSION.to_be_bytes().to_vec();
         key.extend_from_slice(&kind.number().to_be_bytes());

@@ -199,11 +199,12 @@ fn check_packed(codec: Codec, header: &BatchHeader, body: &[u8]) -> Result<(), R
         .most_unpacked(body)
         .ok_or(Refusal::Corrupt(BatchError::Unpack(codec)))?;
     let count = usize::try_from(header.record_count).unwrap_or(usize::MAX);
-    match count > unpacked / MIN_RECORD_BYTES {
-        true => Err(Refusal::Invalid(
+    if count > unpacked / MIN_RECORD_BYTES {
+        Err(Refusal::Invalid(
             "more records than its compressed bytes can hold",
-        )),
-        false => Ok(()),
+        ))
+    } else {
+        Ok(())
     }
 }
 
@@ -218,9 +219,10 @@ fn check_records(
     let packed = header.codec() != Ok(Codec::None);
     let mut records = match batch.records(budget.unpack_bytes) {
         _ if packed && budget.unpack_bytes == 0 => {
-            return match rules.keys_required {
-                true => Err(Refusal::UnpacksTooMuch),
-                false => rules.believe(header, budget),
+            return if rules.keys_required {
+                Err(Refusal::UnpacksTooMuch)
+            } else {
+                rules.believe(header, budget)
             };
         }
         Ok(records) => records,

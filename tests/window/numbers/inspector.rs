@@ -45,9 +45,10 @@ pub fn partition_facts(verdict: &mut Verdict, frame: &Frame, told: &Told, index:
         (
             "ISR",
             "In-sync",
-            match thin {
-                true => format!("{in_sync} · {isr} of {factor}"),
-                false => in_sync,
+            if thin {
+                format!("{in_sync} · {isr} of {factor}")
+            } else {
+                in_sync
             },
         ),
         (

@@ -328,17 +328,19 @@ fn painted_row(verdict: &mut Verdict, frame: &Frame, said: &Said, p: &Value, r: 
     let end = told::known(p, r, "log_end");
     let waiting = int(&p["log_end"]) - int(&p["high_watermark"]);
     let lacks = told::behind(p, r).unwrap_or(0);
-    let by = match lacks > 0 {
-        true => format!("\u{2212}{}", signed(lacks)),
-        false => format!("+{}", signed(-lacks)),
+    let by = if lacks > 0 {
+        format!("\u{2212}{}", signed(lacks))
+    } else {
+        format!("+{}", signed(-lacks))
     };
     for painted in frame.within(said.at) {
         let text = painted.text.as_str();
         let number = text.trim_start_matches(['\u{2212}', '+']);
         if !number.is_empty() && number.bytes().all(|b| b.is_ascii_digit() || b == b',') {
-            let told = match text == number {
-                true => signed(end),
-                false => by.clone(),
+            let told = if text == number {
+                signed(end)
+            } else {
+                by.clone()
             };
             verdict.same("painted offset", text.to_owned(), told);
         } else if text.ends_with(" waiting") {
@@ -382,9 +384,10 @@ fn told_link(told: &Told, a: i64, b: i64) -> String {
     let mut ends = [a, b].into_iter();
     let down = ends.find(|id| !told.is_up(*id) && told.state(*id) != "starting");
     said.extend(down.map(|id| format!("broker {id} is {}", told.state(id))));
-    match said.is_empty() {
-        true => "as good as new".to_owned(),
-        false => said.join(", "),
+    if said.is_empty() {
+        "as good as new".to_owned()
+    } else {
+        said.join(", ")
     }
 }
 

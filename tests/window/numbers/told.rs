@@ -175,9 +175,10 @@ pub fn lag(partition: &Value, replica: &Value) -> (String, String) {
 pub fn replica_parts(topic: &Value, p: &Value, r: &Value) -> Vec<String> {
     let (role, end) = (role(p, r), known(p, r, "log_end"));
     let mut parts = vec![role.to_owned()];
-    parts.push(match end >= 0 {
-        true => format!("log end {}", format::signed(end)),
-        false => "it has not told of its log".to_owned(),
+    parts.push(if end >= 0 {
+        format!("log end {}", format::signed(end))
+    } else {
+        "it has not told of its log".to_owned()
     });
     let hw = known(p, r, "high_watermark");
     if hw >= 0 {

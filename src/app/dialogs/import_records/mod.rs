@@ -53,12 +53,13 @@ impl ImportRecords {
     /// Proposes a file and a topic. A file that is dropped on the open dialog leaves the rest as it is.
     pub fn begin(&mut self, file: Option<&Path>, topic: Option<&str>, was_open: bool) {
         let form = ImportForm::to(topic);
-        self.form = match was_open && topic.is_none() {
-            true => ImportForm {
+        self.form = if was_open && topic.is_none() {
+            ImportForm {
                 topic: std::mem::take(&mut self.form.topic),
                 ..form
-            },
-            false => form,
+            }
+        } else {
+            form
         };
         self.file = file.map(FileField::new).unwrap_or_default();
         // The file may have changed since it was read.

@@ -28,9 +28,10 @@ pub fn draw(ui: &mut Ui, sample: &Sample, partitions: i32) {
         .records
         .iter()
         .any(|record| !record.headers.is_empty());
-    let columns = match has_headers {
-        true => &COLUMNS[..],
-        false => &COLUMNS[..COLUMNS.len() - 1],
+    let columns = if has_headers {
+        &COLUMNS[..]
+    } else {
+        &COLUMNS[..COLUMNS.len() - 1]
     };
     ui.scope(|ui| {
         ui.spacing_mut().item_spacing.y = 0.0;

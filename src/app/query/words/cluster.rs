@@ -62,9 +62,10 @@ pub const WORDS: &[Word] = &[
             let replicas = &here.picture.quorum.as_ref()?.replicas;
             let observers = replicas.iter().filter(|one| !one.voter);
             let observers: Vec<BrokerId> = observers.map(|one| one.broker).collect();
-            Some(match observers.is_empty() {
-                true => "every broker votes".to_owned(),
-                false => brokers(&observers),
+            Some(if observers.is_empty() {
+                "every broker votes".to_owned()
+            } else {
+                brokers(&observers)
             })
         },
     },
@@ -96,9 +97,10 @@ pub const WORDS: &[Word] = &[
             let fenced = here.picture.brokers.iter();
             let fenced = fenced.filter(|broker| broker.registration.is_some_and(|one| one.fenced));
             let fenced: Vec<BrokerId> = fenced.map(|broker| broker.id).collect();
-            Some(match fenced.is_empty() {
-                true => "no broker is fenced".to_owned(),
-                false => brokers(&fenced),
+            Some(if fenced.is_empty() {
+                "no broker is fenced".to_owned()
+            } else {
+                brokers(&fenced)
             })
         },
     },

@@ -81,12 +81,13 @@ pub const WORDS: &[Word] = &[
         ],
         example: |here| {
             let group = here.group()?;
-            Some(match group.orphaned {
-                true => format!(
+            Some(if group.orphaned {
+                format!(
                     "{} has none since broker {} died",
                     group.group, group.coordinator
-                ),
-                false => format!("broker {} for {}", group.coordinator, group.group),
+                )
+            } else {
+                format!("broker {} for {}", group.coordinator, group.group)
             })
         },
     },

@@ -124,9 +124,10 @@ pub const WORDS: &[Word] = &[
             let all = partition.replicas.iter().map(|replica| replica.broker);
             let others = all.filter(|id| partition.leader != Some(*id));
             let followers: Vec<BrokerId> = others.collect();
-            Some(match followers.is_empty() {
-                true => format!("{name} has none"),
-                false => format!("{} for {name}", brokers(&followers)),
+            Some(if followers.is_empty() {
+                format!("{name} has none")
+            } else {
+                format!("{} for {name}", brokers(&followers))
             })
         },
     },
@@ -181,9 +182,10 @@ pub const WORDS: &[Word] = &[
         ],
         example: |here| {
             let (name, partition) = here.place()?;
-            Some(match partition.elr.is_empty() {
-                true => format!("{name} has none"),
-                false => format!("{} for {name}", brokers(&partition.elr)),
+            Some(if partition.elr.is_empty() {
+                format!("{name} has none")
+            } else {
+                format!("{} for {name}", brokers(&partition.elr))
             })
         },
     },

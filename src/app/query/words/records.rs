@@ -317,9 +317,10 @@ pub const WORDS: &[Word] = &[
         ],
         example: |here| {
             let (record, place) = here.record()?;
-            Some(match record.batch.crc_ok {
-                true => format!("the batch of {place} is intact"),
-                false => format!("the batch of {place} is damaged"),
+            Some(if record.batch.crc_ok {
+                format!("the batch of {place} is intact")
+            } else {
+                format!("the batch of {place} is damaged")
             })
         },
     },

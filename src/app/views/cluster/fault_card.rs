@@ -93,9 +93,10 @@ struct Card {
 impl Card {
     fn ground(&self, ui: &Ui, rect: Rect) {
         let theme = Theme::of(ui);
-        let edge = match self.story.lost.is_empty() {
-            true => theme.line,
-            false => theme.bad,
+        let edge = if self.story.lost.is_empty() {
+            theme.line
+        } else {
+            theme.bad
         };
         let corner = CornerRadius::same(radius::CARD);
         let edge = Stroke::new(size::LINE, edge);
@@ -127,9 +128,10 @@ impl Card {
             self.dismiss(ui, scene);
             self.copy(ui, scene);
             let open = scene.state.fault_cards.open;
-            let (word, name) = match open {
-                true => ("Less", "Less of what the fault did"),
-                false => ("More", "More of what the fault did"),
+            let (word, name) = if open {
+                ("Less", "Less of what the fault did")
+            } else {
+                ("More", "More of what the fault did")
             };
             if button(ui, word, name) {
                 scene.state.fault_cards.open = !open;
@@ -232,9 +234,10 @@ fn felt(story: &Story) -> String {
         let more = format::counted_as(more as u64, "more partition", "more partitions");
         lost.push(format!("and records of {more}"));
     }
-    match lost.is_empty() {
-        true => story.felt.clone(),
-        false => format!("{}. {}", lost.join(", "), story.felt),
+    if lost.is_empty() {
+        story.felt.clone()
+    } else {
+        format!("{}. {}", lost.join(", "), story.felt)
     }
 }
 

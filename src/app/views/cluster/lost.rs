@@ -27,9 +27,10 @@ impl Gap {
     /// Takes its room from the cells of a replica; `None` for one that has the records still, or need not say it again.
     pub fn carve(ui: &Ui, row: &Row<'_>, lost: &Lost, parts: &mut Parts) -> Option<Gap> {
         let written_anew = row.partition.log_end > lost.from;
-        let shows = match written_anew {
-            true => row.role == ReplicaRole::Leader,
-            false => row.log_end() <= lost.from,
+        let shows = if written_anew {
+            row.role == ReplicaRole::Leader
+        } else {
+            row.log_end() <= lost.from
         };
         if !shows {
             return None;

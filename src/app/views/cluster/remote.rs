@@ -205,13 +205,14 @@ fn unhealthy(ui: &mut Ui, scene: &mut Scene<'_>, wanted: &str) -> bool {
         |p| p.leader.is_some() && is_thin(p),
     ));
     if shown.is_empty() && wanted.is_empty() {
-        return match scene.picture.topics.is_empty() {
-            true => widgets::empty(ui, &reported::no_topics(scene.picture), None),
-            false => widgets::empty(
+        return if scene.picture.topics.is_empty() {
+            widgets::empty(ui, &reported::no_topics(scene.picture), None)
+        } else {
+            widgets::empty(
                 ui,
                 "Every partition has a leader and all its replicas in sync.",
                 None,
-            ),
+            )
         };
     }
     list(ui, scene, About::Health, &shown, wanted)

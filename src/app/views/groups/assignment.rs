@@ -31,13 +31,14 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, group: &Arc<GroupSnapshot>) {
         scene.sight_topic(of_topic[0].topic);
     }
     if group.members.is_empty() {
-        let reason = match shown.is_empty() {
-            true => no_offsets(&picture, group),
-            false => Nothing {
+        let reason = if shown.is_empty() {
+            no_offsets(&picture, group)
+        } else {
+            Nothing {
                 why: "Nobody is in this group: its offsets stay, and who joins it next goes on from them."
                     .to_owned(),
                 helps: Help::AddMember(group.group.clone()),
-            },
+            }
         };
         say(ui, scene, &reason);
         ui.add_space(space::XS);

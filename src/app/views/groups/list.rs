@@ -48,9 +48,10 @@ static REMOTE: [Column; 6] = [
 const REMOTE_SORTS: [usize; 6] = [BY_NAME, 2, BY_MEMBERS, BY_LAG, BY_TREND, 7];
 
 fn columns(ui: &Ui, scene: &Scene<'_>) -> &'static [Column] {
-    match scene.is_remote() {
-        true => table::fitting(&REMOTE, ui.available_width() - theme::size::FIELD_NUMBER),
-        false => &COLUMNS,
+    if scene.is_remote() {
+        table::fitting(&REMOTE, ui.available_width() - theme::size::FIELD_NUMBER)
+    } else {
+        &COLUMNS
     }
 }
 

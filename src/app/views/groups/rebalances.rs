@@ -30,13 +30,10 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, group: &Arc<GroupSnapshot>) {
     let history = scene.history.groups();
     let all: Vec<&Rebalance> = history.rebalances(&group.group).collect();
     if all.is_empty() && history.owners(&group.group).next().is_none() {
-        let sentence = match scene.is_remote() {
-            true => {
-                "klar has noticed no rebalance. It misses those that end between two of its requests."
-            }
-            false => {
-                "No rebalance since the window opened, and none among the events. A new member causes one."
-            }
+        let sentence = if scene.is_remote() {
+            "klar has noticed no rebalance. It misses those that end between two of its requests."
+        } else {
+            "No rebalance since the window opened, and none among the events. A new member causes one."
         };
         let can = scene.abilities.produce && can_join(group);
         if widgets::empty(ui, sentence, can.then_some("Join this group")) {

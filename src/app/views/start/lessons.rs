@@ -28,9 +28,10 @@ pub fn first(ui: &mut Ui, scene: &mut Scene<'_>) {
         (None, Some(_)) if some_seen => ("is next.".to_owned(), "Go on with it"),
         (None, Some(_)) => (String::new(), "Start with the first"),
     };
-    let says = match says.is_empty() {
-        true => format!("{questions}, a minute or two each, on this very cluster."),
-        false => format!("\u{201c}{}\u{201d} {says}", ALL[nth].name),
+    let says = if says.is_empty() {
+        format!("{questions}, a minute or two each, on this very cluster.")
+    } else {
+        format!("\u{201c}{}\u{201d} {says}", ALL[nth].name)
     };
     let around = ui.max_rect().expand(space::M);
     let edge = Stroke::new(size::LINE, Theme::of(ui).accent);
@@ -108,9 +109,10 @@ fn row(ui: &Ui, scene: &Scene<'_>, nth: usize, rect: Rect) -> bool {
     let says = widgets::elided(ui, &lesson.says, theme::small(), theme.muted, width);
     let is_cut = says.elided;
     painter.galley(pos2(left, middle + 2.0), says, theme.muted);
-    let response = match is_cut {
-        true => response.on_hover_text(&lesson.says),
-        false => response,
+    let response = if is_cut {
+        response.on_hover_text(&lesson.says)
+    } else {
+        response
     };
     response.clicked()
 }

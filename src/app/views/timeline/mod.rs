@@ -171,9 +171,10 @@ impl Timeline {
             return;
         }
         let kinds: Vec<&str> = filter.groups.iter().map(|group| group.name()).collect();
-        let kinds = match kinds.is_empty() {
-            true => String::new(),
-            false => format!(" of the kind {}", kinds.join(", ").to_lowercase()),
+        let kinds = if kinds.is_empty() {
+            String::new()
+        } else {
+            format!(" of the kind {}", kinds.join(", ").to_lowercase())
         };
         let about = filter.about.as_ref();
         let about = about.map_or(String::new(), |subject| format!(" about {subject}"));

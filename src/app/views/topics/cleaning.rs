@@ -85,12 +85,13 @@ fn state(
     }
     let (share, least) = (dirty_share(cleaning), least_dirty(topic));
     let dirty = percent(share);
-    match share > least {
-        true => format!("{name}: {dirty} dirty, so the cleaner comes soon"),
-        false => format!(
+    if share > least {
+        format!("{name}: {dirty} dirty, so the cleaner comes soon")
+    } else {
+        format!(
             "{name}: {dirty} dirty, the cleaner begins above {}",
             percent(least)
-        ),
+        )
     }
 }
 
@@ -103,13 +104,14 @@ fn legend(
 ) {
     let theme = Theme::of(ui);
     let (dirty, end) = (cleaning.first_dirty, cleaning.first_uncleanable);
-    let offsets = match dirty < end {
-        true => format!(
+    let offsets = if dirty < end {
+        format!(
             ", {} – {}",
             format::signed(dirty.0),
             format::signed(end.0 - 1)
-        ),
-        false => String::new(),
+        )
+    } else {
+        String::new()
     };
     let why = held_back(topic, partition, end);
     let parts = [

@@ -243,9 +243,10 @@ impl TopicList {
 
     /// The place in [`COLUMNS`] of the column to sort by.
     fn sorted_by(&self, scene: &Scene<'_>) -> usize {
-        match scene.is_remote() {
-            true => REMOTE_SORTS.get(self.sort).copied().unwrap_or(BY_NAME),
-            false => self.sort,
+        if scene.is_remote() {
+            REMOTE_SORTS.get(self.sort).copied().unwrap_or(BY_NAME)
+        } else {
+            self.sort
         }
     }
 

@@ -95,9 +95,10 @@ fn cell_sentence(topic: &TopicSnapshot, lane: &Lane, offset: Offset) -> Option<S
         return None;
     }
     let Ok(index) = lane.cells.binary_search_by(|cell| cell.offset.cmp(&offset)) else {
-        let why = match is_compacted(topic) {
-            true => "the cleaner removed it, as newer records of a key replace older ones",
-            false => "this offset is a gap",
+        let why = if is_compacted(topic) {
+            "the cleaner removed it, as newer records of a key replace older ones"
+        } else {
+            "this offset is a gap"
         };
         return Some(format!("no record: {why}"));
     };

@@ -390,9 +390,10 @@ impl Group {
         if error != ErrorCode::None {
             error
         } else if let Some(member) = self.modern.members.get(id) {
-            match generation == member.epoch {
-                true => ErrorCode::None,
-                false => ErrorCode::StaleMemberEpoch,
+            if generation == member.epoch {
+                ErrorCode::None
+            } else {
+                ErrorCode::StaleMemberEpoch
             }
         } else if !self.members.contains_key(id) {
             ErrorCode::UnknownMemberId

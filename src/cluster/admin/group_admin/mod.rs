@@ -183,9 +183,12 @@ impl GroupAdmin {
             client_id: Some(self.client_id.clone()),
         };
         let mut writer = Writer::new();
-        let written = header.encode(&mut writer).and_then(|()| match finds {
-            true => find(&task.group).encode(&mut writer, api_version),
-            false => write(&task.group, &task.change, &mut writer, api_version),
+        let written = header.encode(&mut writer).and_then(|()| {
+            if finds {
+                find(&task.group).encode(&mut writer, api_version)
+            } else {
+                write(&task.group, &task.change, &mut writer, api_version)
+            }
         });
         match written {
             Ok(()) => {

@@ -77,19 +77,20 @@ fn picture(id: i32, applied: i64, leader: Option<i32>, log_end: i64) -> BrokerPi
 /// What broker `id` knows of the replica on `broker`: its own, or how long ago another's had caught up.
 fn replica(broker: i32, id: i32, log_end: i64) -> ReplicaSnapshot {
     let unknown = ReplicaSnapshot::unknown(BrokerId(broker));
-    match broker == id {
-        true => ReplicaSnapshot {
+    if broker == id {
+        ReplicaSnapshot {
             log_start: Offset(0),
             log_end: Offset(log_end),
             high_watermark: Offset(log_end - 1),
             leader_epoch: LeaderEpoch(4),
             state: ReplicaState::Follower,
             ..unknown
-        },
-        false => ReplicaSnapshot {
+        }
+    } else {
+        ReplicaSnapshot {
             caught_up_ms: Some(u64::try_from(broker * 10).unwrap()),
             ..unknown
-        },
+        }
     }
 }
 

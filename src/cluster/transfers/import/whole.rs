@@ -128,9 +128,10 @@ impl Import<'_> {
             Some(_) => false,
             None => self.producer.transaction_phase() == Some(TransactionPhase::Committing),
         };
-        match is_unknown {
-            true => "Nobody said whether the file is committed".to_owned(),
-            false => "Nothing of the file is committed".to_owned(),
+        if is_unknown {
+            "Nobody said whether the file is committed".to_owned()
+        } else {
+            "Nothing of the file is committed".to_owned()
         }
     }
 }

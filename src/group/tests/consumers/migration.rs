@@ -197,9 +197,10 @@ impl World {
                 consumer.generation = joined.generation;
                 consumer.joins = false;
                 let leads = joined.leader == consumer.id;
-                let brings = match leads {
-                    true => assign(&joined.members, &self.topics),
-                    false => Vec::new(),
+                let brings = if leads {
+                    assign(&joined.members, &self.topics)
+                } else {
+                    Vec::new()
                 };
                 let request = consumer.sync(brings);
                 consumer.waits = Some(self.request(|shard, caller| shard.sync(caller, &request)));

@@ -71,9 +71,10 @@ impl Life {
         let consumer = &mut self.consumers[at];
         let lost = self.dice.below(6) == 0;
         let mut other = consumer.clone();
-        let heard = match lost {
-            true => self.world.beat(&mut other),
-            false => self.world.beat(consumer),
+        let heard = if lost {
+            self.world.beat(&mut other)
+        } else {
+            self.world.beat(consumer)
         };
         let refusal = match heard {
             Ok(()) if lost => {

@@ -57,9 +57,10 @@ impl BrokerPage {
 }
 
 fn missing(ui: &mut Ui, scene: &Scene<'_>, broker: &BrokerSnapshot, fact: Fact) -> bool {
-    let sentence = match is_up(&broker.state) && !reported::is_unreachable(scene.picture, broker) {
-        true => reported::missing(scene.picture, fact),
-        false => "Only the broker itself reports this, and it does not answer.".to_owned(),
+    let sentence = if is_up(&broker.state) && !reported::is_unreachable(scene.picture, broker) {
+        reported::missing(scene.picture, fact)
+    } else {
+        "Only the broker itself reports this, and it does not answer.".to_owned()
     };
     widgets::empty(ui, &sentence, None)
 }
