@@ -703,6 +703,29 @@ fn a_batch_that_may_be_stored_keeps_its_stamp() {
     assert_eq!(stored(&rig.cluster, "t").len(), 2);
 }
 
+/// A power loss takes acknowledged batches and the answer to the next one.
+#[test]
+fn a_producer_goes_on_soon_after_the_leader_lost_its_batches() {
+    let mut rig = Rig::new(Scripted::new(1, "t", 1));
+    let mut producer = producer(ProducerSettings {
+        idempotence: true,
+        ..ProducerSettings::default()
+    });
+    deliver(&mut rig, &mut producer, "t", 1);
+    let (first_id, lost_at) = (producer.producer_id(), rig.now);
+    rig.cluster.remembered.clear();
+    rig.cluster.swallow.push_back(ApiKey::Produce);
+    let in_flight = deliver(&mut rig, &mut producer, "t", 1);
+    let Err(CallError::TimedOut { last, .. }) = &in_flight[0].outcome else {
+        panic!("its outcome is unknown: {in_flight:?}");
+    };
+    assert_eq!(last, "OUT_OF_ORDER_SEQUENCE_NUMBER");
+    let next = deliver(&mut rig, &mut producer, "t", 1);
+    assert_eq!(next[0].outcome, Ok(Offset(1)));
+    assert_ne!(producer.producer_id(), first_id);
+    assert!(rig.now < lost_at.plus_ms(5_000), "virtual time");
+}
+
 #[test]
 fn a_batch_the_broker_finds_too_large_is_split() {
     let mut rig = Rig::new(Scripted::new(1, "t", 1));

@@ -33,8 +33,10 @@ pub struct Batch {
     pub stamp: Option<Stamp>,
     /// Its records and its stamp never change.
     pub is_fixed: bool,
-    /// Nobody told what became of an attempt: it may be in the log under its stamp.
+    /// The outcome of an attempt is unknown: it may be in the log under its stamp.
     pub maybe_stored: bool,
+    /// Times in a row that its sequence was refused since then.
+    pub sequence_refusals: u32,
     /// Times it was sent.
     pub attempts: u32,
     /// Times its producer id turned out to be unknown.
@@ -67,6 +69,7 @@ impl Batch {
             stamp: None,
             is_fixed: false,
             maybe_stored: false,
+            sequence_refusals: 0,
             attempts: 0,
             resets: 0,
             last_error: String::new(),

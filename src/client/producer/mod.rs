@@ -421,18 +421,30 @@ impl Producer {
                         break;
                     };
                     let batch = queue.take_oldest().expect("it was just looked at");
-                    if batch.stamp.is_some() && self.transactions.is_none() {
-                        // It may be in the log or not: the sequence after it is anyone's guess.
-                        self.identity = self.identity.forgotten(now);
-                    }
                     failed.push((topic.clone(), *partition, batch, error));
                 }
             }
         }
         self.topics = topics;
         for (topic, partition, batch, error) in failed {
-            self.finish(now, &topic, partition, batch, Err(error));
+            self.give_up(now, &topic, partition, batch, error);
         }
+    }
+
+    /// Fails a batch that may be in the log or not.
+    fn give_up(
+        &mut self,
+        now: Time,
+        topic: &str,
+        partition: PartitionIndex,
+        batch: Batch,
+        error: CallError,
+    ) {
+        if batch.stamp.is_some() && self.transactions.is_none() {
+            // The next sequence is unknown, so the producer id is of no more use.
+            self.identity = self.identity.forgotten(now);
+        }
+        self.finish(now, topic, partition, batch, Err(error));
     }
 
     /// Why what waits for this topic since then will not be sent any more, if so.

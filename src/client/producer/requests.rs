@@ -26,6 +26,9 @@ const INIT_PRODUCER_ID_CAP: i16 = 4;
 const RETRY_PAUSE_MS: i64 = 100;
 /// Times a batch may find its producer id unknown before it fails.
 const MAX_RESETS: u32 = 3;
+/// Times in a row that a batch which may be stored is sent again after its sequence was refused: about three seconds.
+/// A deposed leader is replaced sooner. A leader that keeps refusing has lost earlier batches, as after a power loss.
+const MAX_SEQUENCE_REFUSALS: u32 = 30;
 
 /// Where a batch goes.
 type Destination = (String, PartitionIndex);
@@ -325,6 +328,10 @@ impl Producer {
         queue.in_flight = false;
         let later = now.plus_ms(RETRY_PAUSE_MS);
         batch.maybe_stored |= matches!(outcome, Outcome::Unknown(_));
+        batch.sequence_refusals = match outcome {
+            Outcome::SequenceRefused(_) => batch.sequence_refusals + 1,
+            _ => 0,
+        };
         match outcome {
             Outcome::Done(offset) => self.finish(now, &topic, partition, batch, Ok(offset)),
             Outcome::Failed(error) => {
@@ -340,7 +347,12 @@ impl Producer {
                 batch.last_error = why;
                 queue.put_back(batch, now.plus_ms(CONCURRENT_PAUSE_MS));
             }
-            Outcome::Again(why) | Outcome::Unknown(why) => {
+            Outcome::SequenceRefused(last) if batch.sequence_refusals > MAX_SEQUENCE_REFUSALS => {
+                let waited_ms = (now.since_us(batch.created) / 1000).cast_signed();
+                let error = CallError::TimedOut { waited_ms, last };
+                self.give_up(now, &topic, partition, batch, error);
+            }
+            Outcome::Again(why) | Outcome::Unknown(why) | Outcome::SequenceRefused(why) => {
                 batch.last_error = why;
                 queue.put_back(batch, later);
                 self.links.refresh_soon(now);
@@ -380,6 +392,8 @@ enum Outcome {
     Soon(String),
     /// As `Again`, and it may have been stored.
     Unknown(String),
+    /// As `Again`, a limited number of times: its sequence does not fit, but an earlier attempt may be stored.
+    SequenceRefused(String),
     /// Send its halves.
     Split(Box<[Batch; 2]>),
     /// Send it again with a new producer id.
@@ -421,12 +435,14 @@ fn judge(
             | ErrorCode::InvalidProducerEpoch),
         ) if batch.resets < MAX_RESETS && batch.stamp.is_some() => {
             let why = error.name().to_owned();
-            // A leader that is over and does not know it lacks what came before. Under another stamp what is stored
-            // elsewhere would be stored twice (P1).
-            match batch.maybe_stored {
-                true => Outcome::Again(why),
-                false if batch.is_fixed => failed(answer.error_message),
-                false => Outcome::IdentityLost(why),
+            // A deposed leader lacks the batches before this one. If its successor has stored this one, another stamp
+            // would store it twice (P1).
+            if batch.maybe_stored {
+                Outcome::SequenceRefused(why)
+            } else if batch.is_fixed {
+                failed(answer.error_message)
+            } else {
+                Outcome::IdentityLost(why)
             }
         }
         Some(
