@@ -1,6 +1,6 @@
 //! klar: a Kafka cluster you can see through.
 //!
-//! What it offers to others is [`cluster`], [`inspect`], [`source`] and [`client`], and [`ids`] for the types in them. The
+//! Its public modules are [`cluster`], [`inspect`], [`source`] and [`client`], and [`ids`] for the types in them. The
 //! documentation of all other modules is hidden: they are klar's own and can change at any time.
 #![doc = include_str!("../docs/library.md")]
 // The modules in reading order. Those marked *pure* decide without threads, sockets, clocks or

@@ -1,10 +1,9 @@
 //! Bugs on purpose, one at a time, for tests that test the tests. *Pure.*
 //!
-//! Where the code keeps a promise it asks [`planted`] whether it shall break it. Without the feature `plants`, and
-//! outside of unit tests, the answer is `false` at compile time: no build that serves anybody holds a plant. With
-//! it, [`plant`] has everything that runs on this thread misbehave until its result is dropped. Which
-//! simulation must catch which bug how soon says `lab::plants`; the models of `quorum` and `replica` have tables of
-//! their own.
+//! Code that keeps a promise asks [`planted`] whether to break it. Without the feature `plants`, and outside of unit tests,
+//! the answer is `false` at compile time, so no production build contains a planted bug. With the feature, [`plant`] turns
+//! a bug on for this thread until its result is dropped. `lab::plants` lists which simulation must catch which bug, and how
+//! soon; the models of `quorum` and `replica` have their own tables.
 
 #[cfg(any(test, feature = "plants"))]
 use std::cell::Cell;

@@ -1,4 +1,4 @@
-//! The sentence for each way in which a connection fails to open.
+//! The error message for each way in which a connection can fail to open.
 
 use std::io::{self, ErrorKind};
 

@@ -1,4 +1,4 @@
-//! Who klar is on a cluster: the SASL mechanism and its credentials, as the settings give them.
+//! The SASL mechanism and credentials that klar logs in with, taken from the settings.
 
 use std::path::{Path, PathBuf};
 

@@ -1,6 +1,6 @@
-//! How klar gets into a cluster: addresses, TLS, and who it is there.
+//! How klar connects to a cluster: addresses, TLS and login.
 //!
-//! Everything comes from files and words that the user chose. Nothing in them starts a program, loads a class or fetches
+//! Everything comes from files and values that the user chose. Nothing in them starts a program, loads a class or fetches
 //! an address. Secrets are never written, logged or shown.
 //!
 //! Reading order: `profile` (settings become an [`Access`]), `dial` (an `Access` opens a connection), `explain`.

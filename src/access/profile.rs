@@ -1,4 +1,4 @@
-//! From what the user chose to an [`Access`]: addresses, the security protocol, and the keys that klar does not follow.
+//! Builds an [`Access`] from the user's settings: addresses, the security protocol, and the keys that klar does not follow.
 
 use std::collections::BTreeMap;
 use std::net::Ipv6Addr;

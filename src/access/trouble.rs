@@ -1,4 +1,4 @@
-//! Why a connection did not open, in words that help.
+//! Why a connection did not open, as a helpful message.
 
 use std::io;
 

@@ -1,7 +1,7 @@
 //! The past as the window shows it: the picture of a moment, with the rates, the curves and the requests of that time.
 //!
-//! It begins where somebody wants to look and goes on from there, picture by picture. Nothing is made up between two
-//! pictures; only the clock goes on.
+//! Playback starts at the chosen moment and continues picture by picture. Nothing is interpolated between two pictures;
+//! only the clock advances.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What a view is given to draw one frame: the picture, the shared state, and ways to ask for things.
+//! Everything a view needs to draw one frame: the picture, the shared state, and ways to make requests.
 
 mod gate;
 mod remote;

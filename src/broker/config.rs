@@ -1,4 +1,4 @@
-//! What a broker is started with, and what it is told about connections.
+//! A broker's startup configuration, and the facts that it is given about connections.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! From a frame to the function that answers it.
+//! Routes a frame to the function that answers it.
 //!
 //! The header decides: a key or version that is not answered closes the connection, except that ApiVersions
 //! in an unknown version is answered in version 0 (KIP-511). A body that does not decode closes, too.

@@ -1,4 +1,4 @@
-//! What a broker wants done that it may not do itself.
+//! The effects that a broker asks its driver to carry out.
 
 use std::path::PathBuf;
 

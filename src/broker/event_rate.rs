@@ -1,4 +1,4 @@
-//! Keeps a flood of like events from becoming a flood of notes.
+//! Keeps a flood of similar events from becoming a flood of notes.
 
 use crate::ids::Time;
 

@@ -1,9 +1,9 @@
-//! Fetch sessions (KIP-227): a client names its partitions once and then only what changed; it is answered
-//! only about partitions that have something new.
+//! Fetch sessions (KIP-227): a client names its partitions once and then only what changed; the response has only
+//! partitions that have something new.
 //!
 //! Bounded: sessions by `max.incremental.fetch.session.cache.slots`, their partitions together by
-//! [`MAX_CACHED_PARTITIONS`]. A client that finds no room is told session 0 and fetches without one. A
-//! session makes room when it was not used for [`EVICT_UNUSED_MS`]. Knows nothing of logs.
+//! [`MAX_CACHED_PARTITIONS`]. A client that finds no room gets session id 0 and fetches without one. A session can be
+//! evicted when it was not used for [`EVICT_UNUSED_MS`]. Knows nothing of logs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

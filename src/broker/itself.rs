@@ -1,8 +1,8 @@
 //! Requests of this broker to itself, as the coordinator of a transaction that ends in its own partitions.
 //!
-//! `Node::ask` takes this broker for a peer like any other. Its requests pass through `dispatch`, wait in `parked` and are
-//! answered to whoever asked, all without a socket and within the same verb. Each lane has a connection of its own, whose
-//! number no client's connection ever has.
+//! `Node::ask` treats this broker like any other peer. Its requests pass through `dispatch`, wait in `parked` and are
+//! answered to the caller, all without a socket and within the same verb. Each lane has a separate connection, with a
+//! number that no client connection ever has.
 
 use std::collections::VecDeque;
 

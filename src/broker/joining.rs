@@ -1,11 +1,12 @@
 //! Whether a transaction may write to partitions that this broker leads (KIP-890).
 //!
-//! It may once it has written there. Before, its coordinator is asked: clients of transaction version 2 have the partition
-//! added to the transaction by that question, older ones have added it themselves, and the answer says so. Produce and
-//! TxnOffsetCommit use the same function, [`Broker::may_join`]. Their requests wait for the answer.
+//! It may if it has already written there. Otherwise the broker asks the transaction's coordinator. For clients of
+//! transaction version 2, that request adds the partition to the transaction. Older clients add it themselves, and the
+//! answer confirms that. Produce and TxnOffsetCommit use the same function, [`Broker::may_join`]. Their requests wait for
+//! the answer.
 //!
-//! A question that comes to nothing for a passing reason is asked again until the request has waited long enough. A
-//! transaction that ends meanwhile has left: what was sent for it must not begin the next one.
+//! A request to the coordinator that fails with a retriable error is repeated until the client's request has waited long
+//! enough. If the transaction ends meanwhile, the records sent for it must not begin the next one.
 
 use std::collections::{BTreeMap, BTreeSet};
 

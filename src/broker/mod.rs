@@ -4,9 +4,9 @@
 //! [`Broker::effects`] returns, in order. Nothing here knows sockets, clocks or threads; the disk is the one
 //! exception, because an append is a copy into the page cache.
 //!
-//! [`Broker`] says what comes in, who gets it, and what follows. Each room owns its part: `control/` (who decides, and
-//! what), `replicas/` (partitions and their logs), `coordinators/` (groups, transactions), `picture/` (what it shows of itself). All
-//! of them work with `node`.
+//! [`Broker`] takes the inputs, routes them, and passes on the results. Each room owns the state of its part: `control/`
+//! (quorum and controller), `replicas/` (partitions and their logs), `coordinators/` (groups, transactions), `picture/`
+//! (the broker's pictures). All of them work with `node`.
 //!
 //! Reading order: `config` (what it is started with), `open` (how it comes up), `dispatch` and `api/` (one file per
 //! Kafka API), then the rooms. `parked` keeps requests that wait for an answer, `peers` the requests to other brokers,

@@ -1,5 +1,5 @@
-//! What every room of a broker works with: settings, the applied metadata, the disk, and the ways to other brokers and
-//! to the driver.
+//! The state that all rooms of a broker share: settings, the applied metadata, the disk, and access to other brokers and to
+//! the driver.
 //!
 //! A room borrows it for one verb. Nothing is decided here.
 

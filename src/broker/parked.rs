@@ -1,7 +1,7 @@
 //! Requests that are not answered yet: long polls, and writes that wait for the disk.
 //!
-//! A connection has one request in flight, so it is parked at most once, and the number of connections limits what is
-//! parked. What the requests say does not matter here.
+//! A connection has one request in flight, so it is parked at most once, and the number of connections limits the parked
+//! requests. Their contents do not matter here.
 
 use std::collections::{BTreeMap, BTreeSet};
 

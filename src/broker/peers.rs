@@ -1,8 +1,8 @@
 //! The requests to other brokers, and their answers.
 //!
-//! At most one request is in flight per peer and lane; its purpose says who gets the answer. A late answer to an
-//! earlier request is dropped. A request that takes too long is given up: its connection is closed, and its owner is
-//! informed as if the connection were lost. The quorum times its own requests.
+//! At most one request is in flight per peer and lane; its purpose says who gets the answer. A late answer to an earlier
+//! request is dropped. A request that takes too long times out: its connection is closed, and its owner is informed as if
+//! the connection were lost. The quorum times its own requests.
 
 use std::collections::BTreeMap;
 

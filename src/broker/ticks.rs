@@ -1,5 +1,5 @@
-//! What a broker does because time has passed: ends long polls, begins syncs, closes idle connections, looks after
-//! partitions (`replicas/upkeep`).
+//! A broker's timed work: it ends long polls, starts syncs, closes idle connections and maintains partitions
+//! (`replicas/upkeep`).
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! `klar ctl doctor`: where each client dialed, which addresses Metadata told it, whether it arrived there.
+//! `klar ctl doctor`: where each client dialed, which addresses Metadata returned, whether it arrived there.
 
 use serde::Deserialize;
 

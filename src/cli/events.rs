@@ -1,4 +1,4 @@
-//! `klar ctl events`: what happened, as the window's timeline tells it.
+//! `klar ctl events`: what happened, as the window's timeline shows it.
 
 use clap::{ArgGroup, Args};
 use serde::Deserialize;

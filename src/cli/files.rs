@@ -1,4 +1,4 @@
-//! `klar ctl files`: what a broker that does not run left on disk.
+//! `klar ctl files`: the files on disk of a broker that is not running.
 
 use clap::Args;
 

@@ -1,4 +1,4 @@
-//! `klar ctl groups`: consumer groups as the running klar has them, and their offsets moved.
+//! `klar ctl groups`: shows the running klar's consumer groups and resets their offsets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! What `klar` prints on stdout: names that people chose are in it, and none of their characters acts on a terminal.
+//! `klar`'s output on stdout. It contains names that users chose, so none of their characters may control the terminal.
 
 use std::borrow::Cow;
 use std::io::{self, ErrorKind, Write};

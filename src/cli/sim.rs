@@ -1,8 +1,8 @@
 //! `klar sim`: many seeds of the simulator on several threads, or one kept schedule again.
 //!
-//! Prints what happened, what was checked, and for every kind of failure the one line that replays it, on a
-//! schedule made as small as it gets. Some seeds run twice: they must do the same both times. A run that is ended
-//! early prints what it found until then.
+//! Prints what happened, what was checked, and for every kind of failure the one line that replays it, on a schedule shrunk
+//! as far as possible. Some seeds run twice: they must do the same both times. A run that is ended early prints what it
+//! found until then.
 
 use std::any::Any;
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! Runs an import or export in the running klar, and shows on a terminal how far it is. Ctrl-C cancels it.
+//! Runs an import or export in the running klar, and shows its progress on a terminal. Ctrl-C cancels it.
 
 use std::io::{IsTerminal as _, Write as _};
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Why something asked of a cluster did not happen.
+//! Why a request to a cluster failed.
 
 use thiserror::Error;
 

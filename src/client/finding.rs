@@ -1,4 +1,4 @@
-//! FindCoordinator: the question who coordinates a group or a transactional id, and its answer.
+//! FindCoordinator: the request for the coordinator of a group or a transactional id, and its answer.
 
 use super::Address;
 use super::links::Answer;

@@ -1,10 +1,9 @@
 //! What producer, consumer and admin share: connections, versions, correlation ids, metadata.
 //!
-//! A connection is a *link* to one address. Each starts with ApiVersions and is used once that is
-//! answered. Links are opened when someone needs them, with a growing pause after failures; an answer
-//! that is late closes its link, because nothing behind it can be trusted to come.
-//! Knows nothing of producing or fetching: requests carry a ticket that comes back with the answer, or
-//! among the lost ones.
+//! A connection is a *link* to one address. Each starts with ApiVersions and is used once that is answered. Links are
+//! opened when someone needs them, with a growing pause after failures; an answer that is late closes its link, because the
+//! answers after it may never come. This module knows nothing of producing or fetching: requests carry a ticket that comes
+//! back with the answer, or among the lost ones.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

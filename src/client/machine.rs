@@ -1,4 +1,4 @@
-//! What a client is to its driver: a [`Machine`]. What all clients of this module share to be one: [`OverLinks`].
+//! [`Machine`] is a client's interface to its driver. [`OverLinks`] is the part of it that all clients here share.
 
 use bytes::Bytes;
 

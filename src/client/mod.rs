@@ -1,9 +1,8 @@
 //! A small Kafka client as state machines: a producer, a consumer, a member of a consumer group, an admin. *Pure.*
 //!
-//! Each is a [`Machine`]: frames and the time go in, [`Action`]s come out, and a driver with sockets and a
-//! clock carries them out (or the lab does, on virtual time). They speak Kafka's protocol to any broker,
-//! find leaders by Metadata, and work unchanged with several brokers.
-//! No threads, sockets, clocks or randomness of their own.
+//! Each is a [`Machine`]: frames and the time go in, [`Action`]s come out, and a driver with sockets and a clock carries
+//! them out (or the lab does, on virtual time). They speak Kafka's protocol to any broker, find leaders by Metadata, and
+//! work unchanged with several brokers. They have no threads, sockets, clocks or source of randomness.
 
 mod admin;
 mod cluster_view;

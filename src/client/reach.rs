@@ -1,4 +1,4 @@
-//! How a client reaches its cluster: addresses to begin with, and patience.
+//! How a client reaches its cluster: bootstrap addresses and timeouts.
 
 use std::fmt;
 use std::net::SocketAddr;

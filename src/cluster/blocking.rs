@@ -1,4 +1,5 @@
-//! Waits on a thread for what other threads do. It enters no runtime, so it works inside an asynchronous test, too.
+//! Blocks a thread until other threads have done their work. It enters no runtime, so it works inside an asynchronous test,
+//! too.
 
 use std::pin::pin;
 use std::sync::Arc;

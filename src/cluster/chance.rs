@@ -1,6 +1,6 @@
 //! Randomness for what must differ from run to run: seeds, ids, names.
 //!
-//! Taken from the system through the standard library's hasher keys; not for secrets.
+//! It comes from the system through the standard library's hasher keys. Do not use it for secrets.
 
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 

@@ -1,8 +1,8 @@
-//! Directories of ephemeral clusters. They lie in the system's temporary directory and go with their cluster.
+//! Directories of ephemeral clusters. They are in the system's temporary directory and are deleted with their cluster.
 //!
 //! A cluster that is killed leaves its directory behind, and the next ephemeral one removes it. The directory's name, its
-//! owner and a file in it say that it is one. Its lock says whether somebody still uses it: the system gives that up when
-//! the process ends, however it ends.
+//! owner and a file in it mark it as ephemeral. Its lock shows whether it is still in use: the system releases the lock
+//! when the process ends, however it ends.
 
 use std::fs;
 use std::io;

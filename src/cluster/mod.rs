@@ -1,8 +1,8 @@
 //! A cluster of brokers on threads: starts, stops, kills and pauses them, runs commands, joins their pictures.
 //!
-//! One thread owns everything here (`core`). It takes the brokers' reports and what the window or `klar ctl` asks for,
-//! runs klar's own clients over TCP, and publishes pictures to whoever looks. It holds no lock and no broker's memory; a
-//! broker that crashes is a report like any other.
+//! One thread owns everything here (`core`). It takes the brokers' reports and what the window or `klar ctl` asks for, runs
+//! klar's own clients over TCP, and publishes pictures to its readers. It holds no lock and no broker's memory; a broker
+//! that crashes is a report like any other.
 //!
 //! Reading order: `start`, `core`, `brokers`, `picture`, `commands` with klar's own clients.
 

@@ -1,5 +1,5 @@
-//! Errands: what reads files and waits, which the cluster's loop must not do. Each runs on its own thread, and reaches the
-//! cluster by commands, pictures, and clients that it drives itself.
+//! Errands: work that reads files and waits, which the cluster's loop must not do. Each runs on its own thread, and reaches
+//! the cluster by commands, pictures, and clients that it drives itself.
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};

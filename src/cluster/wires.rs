@@ -1,7 +1,7 @@
 //! TCP connections of klar's own clients: does what the clients' state machines ask for, and reports what happens.
 //!
-//! Frames arrive in order. A reader waits while the cluster's loop is busy, so nothing piles up. What the bytes mean is
-//! up to the clients.
+//! Frames arrive in order. A reader waits while the cluster's loop is busy, so nothing piles up. The clients interpret the
+//! bytes.
 
 use std::collections::BTreeMap;
 use std::io;

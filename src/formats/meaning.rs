@@ -1,4 +1,4 @@
-//! The fields of a row, or the members of an object → a record, by what each column is.
+//! The fields of a row, or the members of an object → a record, according to each column's role.
 
 use std::mem;
 

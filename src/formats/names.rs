@@ -1,4 +1,4 @@
-//! What the names of columns say about them.
+//! Infers the role of a column from its name.
 
 use crate::inspect::{Column, ColumnUse};
 

@@ -2,8 +2,8 @@
 //! breaks.
 //!
 //! Spaces around a field do not belong to it unless quotes hold them. A quote in the middle of a field is text, as is a
-//! pair of quotes around only the first words of a field. Some programs write quotes inside quotes as `\"`, not twice: that
-//! counts from the first place on where it can be nothing else.
+//! pair of quotes around only the first words of a field. Some programs write quotes inside quotes as `\"`, not twice: this
+//! form applies from the first place where it is unambiguous.
 
 use std::iter;
 

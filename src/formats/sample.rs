@@ -1,4 +1,4 @@
-//! What a file's beginning shows: encoding, format, separator, header, and what each column is.
+//! Detects from a file's beginning its encoding, format, separator and header, and each column's role.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Where the records of a table begin and end among the rows of a file, and which separator parts its fields.
+//! Where the records of a table begin and end among the rows of a file, and which separator divides its fields.
 //!
 //! People put titles, notes and units above their records, and totals below them.
 

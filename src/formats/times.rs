@@ -1,4 +1,4 @@
-//! Moments as people, spreadsheets and programs write them.
+//! Dates and times as people, spreadsheets and programs write them.
 
 use jiff::civil::DateTime;
 use jiff::tz::{Offset, TimeZone};

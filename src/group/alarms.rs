@@ -1,8 +1,8 @@
-//! When something in a group is due.
+//! A group's timers.
 //!
-//! An alarm says only that it is worth a look: what it is about keeps its own deadline, which may have moved on, and
-//! is then set again. So a heartbeat moves a number and no alarm. There is at most one alarm about the same thing,
-//! and none about a member that is gone: clients choose timeouts of weeks, and come and go as often as they like.
+//! An alarm only triggers a check. Its subject keeps the real deadline; if that has moved, the alarm is set again. So a
+//! heartbeat updates a number and no alarm. Each subject has at most one alarm, and a member that has left has none,
+//! because clients may choose timeouts of weeks and join and leave as often as they like.
 
 use std::collections::{BTreeMap, BTreeSet};
 

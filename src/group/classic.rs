@@ -1,7 +1,7 @@
-//! A classic group's state: its members, what they speak, and where it is in a rebalance.
+//! A classic group's state: its members, their protocols, and where it is in a rebalance.
 //!
-//! Of all this only generation, protocol, leader and the members with their assignments are written down, when the
-//! leader has said who reads what and when the last member is gone.
+//! The coordinator stores only the generation, protocol, leader and the members with their assignments. It does so when the
+//! leader has sent the assignment and when the last member has left.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! JoinGroup: becoming a member, and saying again what one subscribes to.
+//! JoinGroup: joining a group, and rejoining with a subscription.
 //!
 //! A member without an id is given one and asked to come back with it (KIP-394), so that a client that never reads
 //! its answer leaves no member behind. A member with a `group.instance.id` that starts again takes its old place

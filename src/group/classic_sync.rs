@@ -1,4 +1,4 @@
-//! SyncGroup and Heartbeat: the leader says who reads what, and everybody says that it lives.
+//! SyncGroup and Heartbeat: the leader sends the assignment, and every member reports that it is alive.
 
 use bytes::Bytes;
 

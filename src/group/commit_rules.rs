@@ -1,4 +1,4 @@
-//! Who may commit a group's offsets, and who may be told of them.
+//! Who may commit a group's offsets, and who may fetch them.
 
 use super::Refusal;
 use super::classic::{ClassicGroup, ClassicState};

@@ -1,8 +1,8 @@
-//! A group of the new protocol (KIP-848): members that the coordinator tells what to read.
+//! A group of the new protocol (KIP-848), in which the coordinator assigns the partitions.
 //!
-//! All of it that matters is written: whoever reads the records goes on where the last coordinator stood, in the
-//! middle of a rebalance, too. [`ConsumerGroup::apply`] is the only way it changes; only when members were last heard
-//! is kept beside that and counted anew by the next coordinator.
+//! All state that matters is stored, so the next coordinator continues where the last one stopped, even in the middle of a
+//! rebalance. Only [`ConsumerGroup::apply`] changes it. The times of the last heartbeats are the exception: they stay in
+//! memory, and the next coordinator restarts the timeouts.
 
 use std::collections::{BTreeMap, BTreeSet};
 

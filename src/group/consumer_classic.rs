@@ -1,9 +1,8 @@
 //! Members that speak the classic protocol in a group of the new one (KIP-848).
 //!
-//! The coordinator tells them what to own as it tells everybody, in the words of their protocol: JoinGroup is where a
-//! member says what it owns and takes a step, its generation is its member epoch, SyncGroup tells what it owns from
-//! then on, and a heartbeat is answered with REBALANCE_IN_PROGRESS while there is a further step to take. Nobody of
-//! them leads or assigns.
+//! The coordinator reconciles them like all other members, but through their own protocol. In JoinGroup a member reports
+//! its partitions and takes one step; its generation is its member epoch. SyncGroup returns its new assignment. Heartbeats
+//! get REBALANCE_IN_PROGRESS while another step remains. None of these members leads or assigns.
 
 use std::collections::BTreeSet;
 

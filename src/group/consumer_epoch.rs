@@ -1,8 +1,8 @@
-//! When a group's epoch grows, and what its members are to own then (KIP-848).
+//! When a group's epoch increases, and the target assignment that follows (KIP-848).
 //!
-//! The epoch grows with members, subscriptions and the topics subscribed to: their ids and numbers of partitions are
-//! kept as a hash. A topic that comes, grows or goes is noticed with the next heartbeat of any member; one that speaks the
-//! classic protocol is then told to join again.
+//! The epoch increases when members, subscriptions or the subscribed topics change; the topics' ids and partition counts
+//! are kept as a hash. The next heartbeat of any member detects a topic that was created, expanded or deleted. A member of
+//! the classic protocol is then asked to rejoin.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,7 +1,7 @@
-//! ConsumerGroupHeartbeat: joining, saying what one owns, hearing what to own, leaving (KIP-848).
+//! ConsumerGroupHeartbeat: joining, reporting owned partitions, receiving an assignment, leaving (KIP-848).
 //!
-//! One request does it all. With member epoch 0 a member joins, with −1 it leaves, with −2 a static member is away for
-//! a while; otherwise the epoch is the one it was last told. What it does not say stays as it was.
+//! One request does it all. With member epoch 0 a member joins, with −1 it leaves, with −2 a static member is away for a
+//! while; otherwise the epoch is the one it last received. Omitted fields keep their values.
 
 use super::after;
 use super::alarms::Alarm;

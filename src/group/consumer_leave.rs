@@ -1,4 +1,4 @@
-//! Leaving a group of the new protocol: by one's own will, for a while, or because one was not heard.
+//! Leaving a group of the new protocol: voluntarily, temporarily, or by timeout.
 
 use super::Refusal;
 use super::after;

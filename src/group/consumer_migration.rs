@@ -1,8 +1,8 @@
-//! A group with members in it goes over to the new protocol, or back (KIP-848).
+//! Upgrades a group with live members to the new protocol, or downgrades it (KIP-848).
 //!
-//! It goes over when a first member of the new protocol joins: those it has are members of the classic protocol in
-//! it from then on, with their generation as their epoch and what they read as their own. It goes back when the last
-//! member of the new protocol is gone, and rebalances. `group.consumer.migration.policy` says which is allowed.
+//! The group is upgraded when the first member of the new protocol joins. Its existing members keep the classic protocol
+//! and their partitions, and their generation becomes their epoch. It is downgraded, and rebalances, when the last member
+//! of the new protocol has left. `group.consumer.migration.policy` says which is allowed.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;

@@ -1,8 +1,8 @@
-//! A member's way from what it owns to what it is to own (KIP-848).
+//! Reconciles a member's current assignment with its target assignment (KIP-848).
 //!
-//! First it gives up what it is not to have: until it says that it did, it stays in its epoch. Then it goes over to the
-//! target's epoch and gets what nobody else has; what others still have it gets later, when they gave it up. So a
-//! partition is never two members' (C3), and everybody arrives once everybody was heard often enough (C4).
+//! The member first revokes the partitions that are not in its target, and stays in its epoch until it confirms that. Then
+//! it moves to the target epoch and gets the free partitions; it gets the others once their owners have revoked them. So a
+//! partition never has two owners (C3), and every member reaches its target after enough heartbeats from all (C4).
 
 use super::consumer_record::{Current, MemberState, Since};
 use super::partitions::Partitions;

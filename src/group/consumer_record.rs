@@ -1,4 +1,4 @@
-//! What is written of a group of the new protocol (KIP-848): one record for each part of it that changes by itself.
+//! The stored form of a group of the new protocol (KIP-848): one record for each part that changes independently.
 
 use std::collections::BTreeMap;
 

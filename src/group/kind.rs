@@ -1,4 +1,4 @@
-//! One group: what it is, and what it has committed.
+//! One group: its type and its committed offsets.
 
 use super::classic::ClassicGroup;
 use super::consumer::ConsumerGroup;

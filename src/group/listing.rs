@@ -1,4 +1,4 @@
-//! What is told of groups: ListGroups and DescribeGroups.
+//! ListGroups and DescribeGroups.
 
 use bytes::Bytes;
 

@@ -1,16 +1,16 @@
-//! Consumer groups: who is in them, what they have committed, and what their coordinator writes down. *Pure.*
+//! Consumer groups: their members, their committed offsets, and the records that their coordinator writes. *Pure.*
 //!
-//! A group's coordinator is the leader of one partition of `__consumer_offsets`; a [`Shard`] is all groups of one
-//! such partition. Requests and the time go in; out of each verb come a [`Turn`]: records to be appended to that
-//! partition, and replies, each to leave once everything written so far is committed. Another broker that reads
-//! the same records ([`Shard::apply`]) becomes the coordinator where this one left off: offsets, members and
-//! assignments are kept, rebalances under way are not.
+//! A group's coordinator is the leader of one partition of `__consumer_offsets`; a [`Shard`] is all groups of one such
+//! partition. Requests and the time go in; each verb returns a [`Turn`]: records to append to that partition, and replies
+//! to send once everything written so far is committed. Another broker that reads the same records ([`Shard::apply`])
+//! becomes the coordinator where this one left off: offsets, members and assignments are kept, rebalances under way are
+//! not.
 //!
 //! Offsets that a transaction commits are `pending` until its marker is written (KIP-98).
 //!
-//! Reading order: `record` (what is written), `shard`, `kind`, `offsets`, `pending`, `commit_rules`, `classic*` (JoinGroup, SyncGroup,
-//! Heartbeat, LeaveGroup), `consumer*` and `assignor` (ConsumerGroupHeartbeat: the new protocol, KIP-848; in
-//! `consumer_classic` and `consumer_migration` both protocols in one group), `listing` (what is told of groups).
+//! Reading order: `record` (what is written), `shard`, `kind`, `offsets`, `pending`, `commit_rules`, `classic*` (JoinGroup,
+//! SyncGroup, Heartbeat, LeaveGroup), `consumer*` and `assignor` (ConsumerGroupHeartbeat: the new protocol, KIP-848; in
+//! `consumer_classic` and `consumer_migration` both protocols in one group), `listing` (ListGroups, DescribeGroups).
 
 mod alarms;
 mod assignor;

@@ -1,4 +1,4 @@
-//! Committed offsets: what a group has read, as its members said, and when that is forgotten.
+//! Committed offsets: a group's progress as its members reported it, and when it expires.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,7 +1,7 @@
 //! Offsets that open transactions will commit (KIP-98).
 //!
-//! They lie in the log with their producer's id. Nobody is told of them before the transaction's marker is there: a
-//! commit puts them in force, an abort drops them.
+//! They are stored in the log with their producer's id. They stay invisible until the transaction's marker arrives: a
+//! commit applies them, an abort drops them.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Why a coordinator does not do what a member asks.
+//! Why a coordinator refuses a member's request.
 
 /// Each is one of Kafka's error codes (`broker/api` says which).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

@@ -1,5 +1,5 @@
-//! What the window asks a picture to contain beside totals, and what it then contains: lanes, one record, one
-//! segment, a search.
+//! The details that the window can request in a picture besides totals, and their results: lanes, one record, one segment,
+//! a search.
 
 use std::ops::Range;
 use std::sync::Arc;

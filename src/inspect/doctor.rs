@@ -1,7 +1,7 @@
-//! The connection doctor: where a client dialed, which addresses Metadata told it, whether it arrived there.
+//! The connection doctor: where a client dialed, which addresses Metadata returned, whether it arrived there.
 //!
-//! Adds up what the brokers recorded of connections, open and gone. What a client did where no broker sees it, such
-//! as a name it could not resolve, is inferred: those sentences say "probably".
+//! Adds up what the brokers recorded of connections, open and gone. It infers what no broker can see, such as a name that
+//! the client could not resolve: those sentences say "probably".
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};

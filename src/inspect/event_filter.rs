@@ -1,4 +1,4 @@
-//! Which events somebody wants to see: by what they are, by what they are about, by a text in them.
+//! Filters events by kind, subject or text.
 
 use std::collections::BTreeSet;
 use std::fmt;

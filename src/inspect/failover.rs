@@ -1,7 +1,7 @@
-//! How long a failure was felt: from a broker's end to the first produce acknowledged without it, step by step.
+//! The length of an outage, step by step: from a broker's death to the first produce acknowledged without it.
 //!
-//! Everything is a recorded event and its time, or a setting a broker told, so whoever has a snapshot has all of it.
-//! A step nobody recorded is missing, never guessed.
+//! All inputs are recorded events with their times, or settings that a broker reported, so a snapshot is enough. A step
+//! that was not recorded is missing, never guessed.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

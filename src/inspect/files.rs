@@ -1,4 +1,4 @@
-//! The files a broker that does not run left on disk, as they were read once it had ended.
+//! The files that a broker left on disk, as read after it ended.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! Texts that are part of klar, such as the names of configurations, as pictures bring them back from a file.
+//! Texts that are part of klar, such as the names of configurations, restored when a picture is read from a file.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;

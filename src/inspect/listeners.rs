@@ -1,7 +1,7 @@
 //! Where clients of each listener connect: from this machine, from a container, from another machine.
 //!
-//! What a name leads to elsewhere is not known here. A name is taken to lead to klar unless it is known to lead to the
-//! client's own machine, or to exist in containers only.
+//! klar cannot know how a name resolves elsewhere. It assumes that a name leads to klar, unless the name is known to mean
+//! the client's own machine or to exist only in containers.
 
 use serde::{Deserialize, Serialize};
 

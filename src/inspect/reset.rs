@@ -1,4 +1,4 @@
-//! Where a group's offsets are moved to: worked out the same for the window and for `klar ctl groups reset`.
+//! The target offsets of a group's reset, computed the same way for the window and for `klar ctl groups reset`.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Records that come from a file and records that go to one: what is asked for, and how far it is.
+//! Imports and exports of records: their requests and their progress.
 
 use std::path::PathBuf;
 

@@ -1,7 +1,7 @@
 //! What must hold across brokers and over time, seen on their pictures and in their files.
 //!
-//! Pictures of all brokers are taken at one moment, so what one says can be held against another. Files are
-//! read as the disks hold them: everything a broker appended is there, written or not yet synced.
+//! Pictures of all brokers are taken at one moment, so they can be compared. Files are read as the disks hold them:
+//! everything a broker appended is there, written or not yet synced.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

@@ -1,8 +1,8 @@
 //! Decides whether a history could have happened to a log that keeps its promises.
 //!
-//! The anomalies are those Jepsen looks for in Kafka: lost writes, reads of what was never written, two values
-//! at one offset, one value at two, polls that skip or go back, sends out of order, and what was read once and
-//! vanished. Works on plain values, whoever recorded them. Groups are not judged here, nor transactions (`committed`).
+//! The anomalies are those Jepsen looks for in Kafka: lost writes, reads of what was never written, two values at one
+//! offset, one value at two, polls that skip or go back, sends out of order, and what was read once and vanished. It works
+//! on plain values from any recorder. It checks neither groups nor transactions (`committed`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

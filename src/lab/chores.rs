@@ -1,7 +1,7 @@
-//! The administrator of a run: makes, grows and deletes topics, moves partitions, has leaders elected.
+//! The administrator of a run: creates, expands and deletes topics, moves partitions, and requests leader elections.
 //!
-//! What the end of the run depends on (topics made, grown, deleted) is asked again until its outcome is known;
-//! everything else may fail, as long as nothing breaks.
+//! It repeats requests that the end of the run depends on (creating, expanding and deleting topics) until their outcome is
+//! known; everything else may fail, as long as nothing breaks.
 
 use std::collections::BTreeMap;
 

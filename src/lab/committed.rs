@@ -1,4 +1,4 @@
-//! What readers of committed records got in the end, held against what the producers of transactions were told.
+//! Compares what `read_committed` consumers got in the end with the outcomes that transactional producers received.
 //!
 //! T1: they got everything that committed, and nothing else. T3: a transaction is there as a whole or not at all, in every
 //! partition and with the offsets that it committed: so whatever a group transforms, it transforms exactly once.

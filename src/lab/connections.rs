@@ -1,7 +1,7 @@
 //! Connections between clients, brokers and brokers: pieces in order, over wires that may be bad.
 //!
-//! A connection has two halves. The caller's opens it, sends requests and closes it; the broker's answers one
-//! request at a time and may reset it. What is under way when a half closes is not delivered to it.
+//! A connection has two halves. The caller's opens it, sends requests and closes it; the broker's answers one request at a
+//! time and may reset it. Bytes in flight to a half are dropped when it closes.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,4 +1,4 @@
-//! What reaches a broker or a client, and what clients do about it.
+//! Delivers to brokers and clients, and handles the clients' reactions.
 
 use bytes::Bytes;
 

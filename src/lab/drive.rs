@@ -1,4 +1,4 @@
-//! Calls into brokers, and carries out what they want done.
+//! Calls into brokers, and carries out their effects.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 

@@ -1,4 +1,4 @@
-//! How a run ends: when every call is answered and every group has what it is to have, everything is read.
+//! How a run ends: when every call is answered and every group has reached its assignment, everything is read.
 
 use std::collections::BTreeMap;
 

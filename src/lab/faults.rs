@@ -1,4 +1,4 @@
-//! What goes wrong, and how it is made good again: starts, deaths, power losses, bad disks and wires.
+//! Faults and their repair: starts, deaths, power losses, bad disks and wires.
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};

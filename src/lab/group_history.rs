@@ -1,9 +1,8 @@
-//! What groups were told, as far as it binds what they are told later.
+//! The answers that groups received, as far as they constrain later answers.
 //!
-//! C2: whoever is given a partition begins to read it at the last offset that was acknowledged as committed before,
-//! or behind it: commits of one owner grow, and the next owner begins where they ended. A commit that lost its
-//! connection may come into force after a later one, as with any Kafka: the smaller one counts then. C3: in one generation a
-//! partition has one owner.
+//! C2: a partition's new owner starts reading at or after the last acknowledged commit: one owner's commits increase, and
+//! the next owner starts where they ended. A commit that lost its connection may take effect after a later one, as with any
+//! Kafka; the smaller one counts then. C3: in one generation a partition has one owner.
 
 use std::collections::BTreeMap;
 

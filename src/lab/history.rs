@@ -1,7 +1,7 @@
-//! What clients did and were told, as plain values: the history that is checked.
+//! The history that is checked: the clients' requests and answers, as plain values.
 //!
-//! Moments are numbers that only grow, so that "told before asked" can be decided. Eras count the times
-//! something promised less for what came before: a power loss without fsync.
+//! Moments are increasing numbers, so the checker can decide whether an answer came before a request. An era ends whenever
+//! something weakens the promises for earlier records: a power loss without fsync.
 
 use std::collections::BTreeSet;
 

@@ -1,6 +1,6 @@
-//! What brokers say of in-sync replicas at one moment, held against each other: E4 and H3.
+//! Compares the brokers' views of the in-sync replicas at one moment: E4 and H3.
 //!
-//! What is committed of a partition is what the broker says that has applied the most changes of it.
+//! A partition's committed state comes from the broker that has applied the most changes to it.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! A member of a consumer group that reads, processes and commits, and notes what it was given and told.
+//! A member of a consumer group that reads, processes and commits, and records its assignments and answers.
 
 use std::collections::BTreeMap;
 

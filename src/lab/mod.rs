@@ -1,15 +1,15 @@
 //! Brokers and clients in one thread, on virtual time, from one seed: the simulator. *Pure.*
 //!
-//! A [`Schedule`] says everything: who takes part, what clients do, which faults strike when. [`plan`] makes
-//! one from a seed, [`run`] carries it out with the very [`Broker`](crate::broker::Broker) that live mode runs and
-//! the very clients of [`client`](crate::client), over encoded frames, and reports what broke. The same schedule
-//! always gives the same trace hash. After the last fault everything is healed and must come to rest, and what
-//! clients were told is checked against what can then be read ([`check`], usable on any history).
+//! A [`Schedule`] says everything: who takes part, what clients do, which faults strike when. [`plan`] makes one from a
+//! seed, [`run`] carries it out with the very [`Broker`](crate::broker::Broker) that live mode runs and the very clients of
+//! [`client`](crate::client), over encoded frames, and reports what broke. The same schedule always gives the same trace
+//! hash. After the last fault everything is healed and must come to rest, and the clients' answers are checked against what
+//! can then be read ([`check`], usable on any history).
 //!
 //! Reading order: `schedule`, `plan`, `world` (the loop), `seat` (one broker's place), `connections`, `faults`, `rot`,
 //! `clients`, `transactor`, `history`, `checker`, `superseded` (compacted topics), `committed` (transactions), `across`,
-//! `in_sync` and `stable` (what holds between brokers), `shrink`.
-//! No threads, sockets or clocks: running many seeds at once is the caller's business.
+//! `in_sync` and `stable` (what holds between brokers), `shrink`. The simulator has no threads, sockets or clocks; running
+//! many seeds at once is up to the caller.
 
 mod across;
 mod checker;

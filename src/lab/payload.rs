@@ -1,4 +1,4 @@
-//! What the lab's writers write: values that name themselves, so that a reader can tell what it got.
+//! The values that the lab's writers write. Each identifies itself, so a reader can tell what it got.
 
 use crate::wire::records::Record;
 

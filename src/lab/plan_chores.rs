@@ -1,4 +1,4 @@
-//! What makes a run one of a cluster: replication, brokers that join late, and what an administrator does.
+//! Plans the cluster side of a run: replication, brokers that join late, and the administrator's tasks.
 
 use rand::Rng as _;
 use rand::rngs::SmallRng;

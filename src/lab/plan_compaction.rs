@@ -1,6 +1,6 @@
-//! Topics of a run that are compacted, and brokers that do it often enough for it to happen within the run.
+//! Plans a run's compacted topics, and broker settings under which compaction happens within the run.
 //!
-//! A stream of its own leaves what else a seed means as it was.
+//! It uses a separate random stream, so the rest of a seed's schedule does not change.
 
 use rand::Rng as _;
 use rand::seq::IndexedRandom as _;

@@ -1,6 +1,6 @@
 //! Consumer groups of a run: who is in them, how they agree, and when members come, go and die.
 //!
-//! They have a stream of their own, which leaves what else a seed means as it was.
+//! They use a separate random stream, so the rest of a seed's schedule does not change.
 
 use rand::Rng as _;
 use rand::rngs::SmallRng;

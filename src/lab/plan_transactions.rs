@@ -1,6 +1,6 @@
 //! Transactions of a run: who writes in them, how they end, and who reads committed records only.
 //!
-//! They have a stream of their own, which leaves what else a seed means as it was.
+//! They use a separate random stream, so the rest of a seed's schedule does not change.
 
 use rand::Rng as _;
 use rand::rngs::SmallRng;

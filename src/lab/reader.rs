@@ -1,7 +1,7 @@
 //! A consumer that reads partitions and notes what it gets.
 //!
-//! A follower of the log reads on and on. A last reader asks each partition for its end after all is over,
-//! reads that far, and is done.
+//! A reader that follows the log never stops. A last reader asks each partition for its end after all is over, reads that
+//! far, and is done.
 
 use std::collections::BTreeMap;
 

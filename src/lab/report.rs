@@ -1,4 +1,4 @@
-//! What came of a run: what broke, what was counted, the hash of its trace.
+//! The result of a run: what broke, what was counted, the hash of its trace.
 
 use std::collections::BTreeMap;
 use std::fmt;

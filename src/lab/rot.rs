@@ -1,8 +1,8 @@
-//! Bits that turn over on a disk.
+//! Bit rot on a disk.
 //!
-//! One broker's disk rots at most, only where another broker is in sync, and only where nothing else may take records:
-//! no power loss, no durability but the system's cache, nobody moves replicas. So nothing that was acknowledged may
-//! be missing in the end, and whoever finds the damage has to fetch the records again.
+//! At most one broker's disk rots, only where another broker is in sync, and only if nothing else can lose records: no
+//! power loss, no durability other than the system's cache, no reassignments. So no acknowledged record may be missing in
+//! the end, and the broker that finds the damage must fetch the records again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

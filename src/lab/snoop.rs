@@ -1,6 +1,6 @@
-//! Reads along on the wire, to count what happened: which batches came again, and how that was answered.
+//! Watches the wire to count which batches were resent, and how they were answered.
 //!
-//! Changes nothing and judges nothing; what it cannot read it passes over.
+//! It changes and checks nothing, and skips what it cannot read.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Transactions as brokers show them at one moment, held against what their producers know: T2, T3 and T5.
+//! Transactions as brokers show them at one moment, compared with what their producers know: T2, T3 and T5.
 //!
 //! T2: no last stable offset passes the first record of a transaction that is certainly open. T3: the markers of one
 //! transaction are of one kind in all partitions, on every disk. T5: once everything is healed, no transaction stays open

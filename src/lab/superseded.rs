@@ -1,4 +1,4 @@
-//! Compacted topics in a history: a record may be missing if its key came again.
+//! Compacted topics in a history: a record may be missing if a later record has its key.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! The simulator on itself: the same schedule does the same, files keep schedules, a quiet run is fine.
+//! Tests of the simulator itself: the same schedule gives the same run, files preserve schedules, and a quiet run passes.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! What producers did in transactions and were told, as far as it binds what others may read.
+//! The producers' transactional requests and answers, as far as they constrain what others may read.
 //!
 //! A transaction cannot have committed unless its producer asked for that. It cannot have ended, either, until somebody
 //! asked for its end, another producer began with its id, or its time was over.

@@ -1,4 +1,4 @@
-//! The member of a group that feeds a transactional producer: what it is given is committed by the producer.
+//! The member of a group that feeds a transactional producer: the producer commits its offsets.
 
 use super::clients::{Books, links_config};
 use super::payload;

@@ -1,4 +1,4 @@
-//! The loop: what is next happens, at its time, and what follows from it is queued.
+//! The event loop: it runs the next event at its time, and queues the events that follow from it.
 //!
 //! Everything lies in one queue ordered by time and then by the order in which it was put there; brokers and
 //! clients add the moments at which they want to be woken. A run has three parts: clients and faults until the

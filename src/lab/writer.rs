@@ -1,4 +1,4 @@
-//! A producer that writes values which name themselves, at a rate, and notes what it is told.
+//! A producer that writes self-identifying values at a given rate, and records the answers.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What pictures say of brokers, of the copies they hold, and of records that no copy has any more.
+//! What pictures say about brokers, their replicas, and records that no replica has any more.
 
 use super::findings::{Pictures, partition_of, partitions};
 use crate::ids::BrokerId;

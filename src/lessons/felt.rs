@@ -1,4 +1,4 @@
-//! Whether others feel what a lesson does.
+//! Whether a lesson affects other users of the cluster.
 
 use super::file::{Act, Lesson};
 

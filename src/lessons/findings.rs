@@ -1,4 +1,4 @@
-//! Reads what a lesson asks for off pictures: the newest, and the one from when its acts began.
+//! Reads the facts that a lesson needs from two pictures: the newest, and the one from when its acts began.
 
 use super::facts::Fact;
 use super::file::{Finding, See};

@@ -1,9 +1,9 @@
-//! Experiments that drive the cluster in sight: a question with a guess to make, one act, and what happened then.
+//! Experiments that drive the cluster in view: a question with a guess to make, one act, and what happened then.
 //!
-//! A lesson is a file (`assets/lessons/`): its texts, what it does, the events it waits for, and what to look at. A
-//! [`Run`] takes somebody through it. It reads pictures and returns commands, so the window, a test without one, and
-//! any other source of pictures run the same file. It waits for what happens, never for a time, and takes back what it
-//! did when it is left.
+//! A lesson is a file (`assets/lessons/`): its texts, what it does, the events it waits for, and what to look at. A [`Run`]
+//! takes somebody through it. It reads pictures and returns commands, so the window, a test without one, and any other
+//! source of pictures run the same file. It waits for what happens, never for a time, and undoes its changes when the user
+//! leaves.
 
 mod copies;
 mod facts;

@@ -1,4 +1,4 @@
-//! What pictures say of consumer groups: who reads what, how far it is, and what became of its records.
+//! What pictures say of consumer groups: who reads what, their progress, and what became of its records.
 
 use std::collections::BTreeSet;
 

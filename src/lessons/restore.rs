@@ -1,4 +1,4 @@
-//! Taking back what a lesson did to brokers, links and time. What it made is removed by name.
+//! Undoes a lesson's changes to brokers, links and time. Things that it created are removed by name.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,7 +1,7 @@
-//! Somebody on the way through a lesson.
+//! One user's run through a lesson.
 //!
-//! Whoever runs it shows it each new picture with a way to send commands ([`Run::see`]). One command is under way at a
-//! time, and one that fails stands until somebody tries again or leaves.
+//! The caller passes in each new picture with a way to send commands ([`Run::see`]). One command is in flight at a time. A
+//! failed one stays until the user retries or leaves.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Every lesson that is part of the program is whole: its texts know what they name, and all it does can be taken back.
+//! Every built-in lesson is complete: its texts name only known facts, and all its acts can be undone.
 
 use std::collections::BTreeSet;
 

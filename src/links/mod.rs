@@ -1,9 +1,9 @@
 //! The wires between brokers as plain values: what is cut, held back, slow or lossy. *Pure.*
 //!
-//! A wire has a direction: what goes from `a` to `b` and what comes back are two wires. Both ways of running
-//! brokers ask here what becomes of the next piece of a connection and carry it out themselves: the lab on
-//! virtual time, live mode where the bytes of peer connections pass. The dice are the caller's, so the same
-//! throws give the same fates. Knows no connections, no bytes and no time of day.
+//! A wire has a direction: what goes from `a` to `b` and what comes back are two wires. Both ways of running brokers ask
+//! here what becomes of the next piece of a connection and carry it out themselves: the lab on virtual time, live mode
+//! where the bytes of peer connections pass. The caller supplies the random numbers, so the same numbers give the same
+//! results. This module knows no connections, bytes or time of day.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,7 +1,7 @@
 //! What the cluster keeps about clients: their quotas and the users with SCRAM credentials.
 //!
-//! Both are kept and described only. klar holds nobody to a quota and asks nobody for a password, so of a credential
-//! it keeps no secret.
+//! Both are kept and described only. klar enforces no quota and asks for no password, so it stores no secret of a
+//! credential.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
-//! The configurations of groups and of client metrics subscriptions, with what a value is held to.
+//! The configurations of groups and of client metrics subscriptions, with the limits on their values.
 //!
-//! Of a group's, klar obeys `consumer.session.timeout.ms` and `consumer.heartbeat.interval.ms`. The others belong to
-//! share groups and streams groups, which klar does not have; they are checked, kept and described as Kafka does.
+//! Of the group configurations, klar obeys `consumer.session.timeout.ms` and `consumer.heartbeat.interval.ms`. The others
+//! belong to share groups and streams groups, which klar does not have; they are checked, kept and described as Kafka does.
 //! Client metrics subscriptions have no effect in Kafka either, unless a plugin receives the metrics.
 
 use super::configs::Allowed::{self, Any, AtLeast, OneOf};

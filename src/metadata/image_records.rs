@@ -1,8 +1,8 @@
 //! An image as records: what a snapshot of it holds.
 //!
-//! Applied in order to an empty image they build the same image again, up to the count of records that made no
-//! sense, which speaks of a log and not of the cluster. What is remembered of things gone (names of deleted topics,
-//! retired incarnations) is written as their coming and going.
+//! Applied in order to an empty image they build the same image again, except for the count of invalid records, which
+//! describes a log and not the cluster. Remembered things that no longer exist (names of deleted topics, retired
+//! incarnations) are written as records that create and remove them.
 
 use super::broker_image::BrokerImage;
 use super::image::{Image, TopicImage};

@@ -1,6 +1,6 @@
-//! What changed, once decided: the only thing that changes an image.
+//! A decided change. Nothing else changes an image.
 //!
-//! `record_bytes` says how they lie in the metadata log.
+//! `record_bytes` defines their format in the metadata log.
 
 use super::broker_image::BrokerImage;
 use super::clients::{QuotaEntity, QuotaValue};

@@ -1,4 +1,4 @@
-//! How records lie in the metadata log.
+//! The format of records in the metadata log.
 //!
 //! As bytes they are Kafka's own metadata records: frame version 1, the record's number and its version as
 //! unsigned varints, then the generated message. A record this klar does not know is an error, because

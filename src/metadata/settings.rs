@@ -1,8 +1,8 @@
 //! Which value a configuration has, and where it comes from.
 //!
-//! From strongest to weakest: the topic's own, this broker's dynamic, the cluster's dynamic, what klar was
-//! started with (`--set`), Kafka's default. Within one level a name comes before its weaker synonyms
-//! (`log.retention.ms` before `log.retention.hours`). A group's value stands before those of the broker.
+//! From strongest to weakest: the topic's own, this broker's dynamic, the cluster's dynamic, what klar was started with
+//! (`--set`), Kafka's default. Within one level a name comes before its weaker synonyms (`log.retention.ms` before
+//! `log.retention.hours`). A group's value overrides the broker's.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What a quorum member wants done that it may not do itself.
+//! The actions that a quorum member asks its owner to carry out.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! What a quorum member is started with.
+//! A quorum member's startup configuration.
 //!
 //! A dead controller is noticed by its lost connection, at once. The times here are for one that is silent, and those are
 //! Apache Kafka's: on a busy disk a sync takes seconds, and the controller that waits for it is not dead.

@@ -1,4 +1,4 @@
-//! What the quorum shows of itself: for DescribeQuorum and for pictures.
+//! The quorum's state, for DescribeQuorum and for pictures.
 
 use super::{LogView, Quorum, Role, RoleName};
 use crate::ids::{BrokerId, LeaderEpoch, Offset, Time};

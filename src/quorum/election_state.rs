@@ -9,8 +9,8 @@
 //! voted none
 //! crc32 89abcdef
 //! ```
-//! The checksum (CRC-32, IEEE) covers every byte before its line. A version this program does not know is told
-//! apart from damage. Does not write files: the owner replaces the file as a whole and syncs it.
+//! The checksum (CRC-32, IEEE) covers every byte before its line. An unknown version is distinguished from damage. This
+//! module writes no files: the owner replaces the file as a whole and syncs it.
 
 use crate::ids::{BrokerId, LeaderEpoch};
 

@@ -1,8 +1,8 @@
 //! The metadata log's Fetch as the quorum sees it: what a follower asks, what a leader answers.
 //!
-//! On the wire it is the ordinary Fetch, version 17 or newer, of the metadata topic's id with a replica's
-//! state; records are the owner's business and only their presence is told here. A replica whose end lies before
-//! the leader's start is told of a snapshot instead (`snapshots`).
+//! On the wire it is the ordinary Fetch, version 17 or newer, of the metadata topic's id with a replica's state; the owner
+//! handles the records, and the quorum learns only whether there are any. A replica whose log ends before the leader's log
+//! start gets a snapshot id instead (`snapshots`).
 
 use super::SnapshotId;
 use super::requests::{METADATA_TOPIC_ID, broker, broker_field, missing};

@@ -1,8 +1,8 @@
 //! The follower's side: fetching the metadata log from the leader, and what its answers mean.
 //!
-//! The next fetch is sent only when everything before it is synced, because its offset is this voter's word
-//! that it has the records. Where the leader's log parts from this one the log is cut back to the common
-//! prefix, never below what is committed; where its log begins behind this one a snapshot takes the log's place.
+//! The next fetch is sent only when everything before it is synced, because its offset confirms that this voter has the
+//! records. If the leader's log diverges, this log is truncated to the common prefix, but never below what is committed. If
+//! the leader's log starts after the end of this one, a snapshot replaces this log.
 
 use super::lanes::Question;
 use super::log_view::epoch_end;

@@ -1,4 +1,4 @@
-//! The leader's side: followers' fetches, the high watermark, and when to give up.
+//! The leader's side: followers' fetches, the high watermark, and when to resign.
 //!
 //! A follower's fetch offset says what it has durably; a position counts only when its log agrees with the
 //! leader's up to there, in this epoch. The high watermark is what a majority has, and moves only once it passes

@@ -14,9 +14,9 @@
 //! What it does not do: read or write records, encode messages, change the set of voters, make snapshots. A voter
 //! that lost its `quorum-state` may vote twice: that file is as precious as the log.
 //!
-//! Differs from Apache Kafka: a follower whose connection to the leader was lost twice in a row without an
-//! answer takes it for dead at once instead of after the fetch timeout, because in one machine a refused connection
-//! says so; pre-votes keep a mistake harmless. The first wait for an election is short, for the same reason.
+//! Differs from Apache Kafka: a follower whose connection to the leader was lost twice in a row without an answer considers
+//! the leader dead at once instead of after the fetch timeout, because on one machine a refused connection shows that;
+//! pre-votes keep a mistake harmless. The first wait for an election is short, for the same reason.
 //!
 //! Reading order: `config`, `role`, `action`; this file (verbs, transitions), `turn` (what time does and
 //! what is sent), `votes`, `leading`, `following`, `snapshots`, `describe`; `requests` and `fetches` (the protocol's messages),

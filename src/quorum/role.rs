@@ -1,4 +1,4 @@
-//! What a member of the quorum is at a moment, and what it must know only while it is that.
+//! A quorum member's current role, and the state that belongs only to that role.
 
 use std::collections::{BTreeMap, BTreeSet};
 

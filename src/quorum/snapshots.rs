@@ -1,8 +1,8 @@
 //! Snapshots of the metadata log as the quorum sees them: who needs one, and how it is fetched (KIP-630).
 //!
-//! A snapshot holds everything below its end, all of it committed. A leader whose log begins behind a replica's end
-//! names its newest one instead of records; the replica fetches that in pieces, one after another, from the same
-//! leader in the same epoch, and goes on with the log from its end. What is in a snapshot is the owner's business.
+//! A snapshot holds everything below its end, all of it committed. If the leader's log starts after a replica's log end,
+//! the leader names its newest snapshot instead of sending records. The replica fetches it piece by piece, from the same
+//! leader in the same epoch, and continues with the log from the snapshot's end. The owner handles the snapshot's contents.
 
 use super::following::REFUSED_BACKOFF_MS;
 use super::lanes::Question;

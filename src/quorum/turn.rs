@@ -1,7 +1,7 @@
-//! What every verb ends with: waits that are over, requests that are due.
+//! The last step of every verb: handles expired timers and sends the requests that are due.
 //!
-//! What is to be sent follows from the role alone, so that a request lost on the way is simply due again. Nothing is
-//! sent twice: a lane with a request in flight is not free.
+//! The role alone decides which requests to send, so a request lost on the way is simply due again. Nothing is sent twice:
+//! a lane with a request in flight is not free.
 
 use super::lanes::Question;
 use super::requests::{self, Ballot};

@@ -1,9 +1,9 @@
 //! Elections: asking for votes, giving them, and counting them.
 //!
-//! A voter first asks everybody whether it would win (pre-vote, KIP-996), which changes nothing anywhere; with a
-//! majority it enters a new epoch, votes for itself and asks in earnest. A vote is given once per epoch, and only
-//! to a candidate whose log is not behind. A voter that hears its leader refuses pre-votes, so that one
-//! which alone cannot hear it does not unseat it.
+//! A voter first asks everybody whether it would win (pre-vote, KIP-996), which changes nothing anywhere; with a majority
+//! it enters a new epoch, votes for itself and requests real votes. A vote is given once per epoch, and only to a candidate
+//! whose log is not behind. A voter that hears its leader refuses pre-votes, so a single voter that cannot hear the leader
+//! does not unseat it.
 
 use std::collections::BTreeSet;
 

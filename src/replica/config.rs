@@ -1,4 +1,4 @@
-//! What a leader goes by.
+//! A leader's configuration.
 
 /// `replica.lag.time.max.ms`, as in Kafka: nothing about one machine makes a follower's disk faster.
 pub const REPLICA_LAG_TIME_MAX_MS: i64 = 30_000;

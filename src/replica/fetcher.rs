@@ -4,10 +4,10 @@
 //! partition that has nothing to ask or follows somebody else; [`Fetcher::request`] when nothing is in flight;
 //! [`Fetcher::on_response`] or [`Fetcher::on_lost`] exactly once for each request, or [`Fetcher::abandon`].
 //!
-//! Guarantees: one request in flight; an answer is given back with the question it answers, and not at all
-//! when the partition was removed or its question put anew by then; after any doubt about the session the next
-//! request begins a new one and names everything. Costs grow with what changed, not with the partitions.
-//! Knows topics by id only (Fetch 13 and up; KIP-903's replica state needs 15).
+//! Guarantees: one request in flight; an answer is given back with the question it answers, and not at all when the
+//! partition was removed or its question was replaced by then; after any doubt about the session the next request begins a
+//! new one and names everything. Costs grow with what changed, not with the partitions. Knows topics by id only (Fetch 13
+//! and up; KIP-903's replica state needs 15).
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -4,10 +4,10 @@
 //! [`Follower::ask`] to know what to fetch; [`Follower::on_answer`] with the answer and the question it answers;
 //! then carry the step out and call [`Follower::on_step_done`] or [`Follower::on_step_failed`].
 //!
-//! Guarantees: an answer to a question this follower would not ask now changes nothing; the log is cut only
-//! where the leader's epochs prove that it parts, and a cut below the high watermark says so; the high watermark
-//! is never beyond the log and falls only with it. What is worth retrying waits, twice as long each time.
-//! Does not touch the log and does not know connections (`fetcher`).
+//! Guarantees: an answer to a question this follower would not ask now changes nothing; the log is cut only where the
+//! leader's epochs prove that it diverges, and a cut below the high watermark says so; the high watermark is never beyond
+//! the log and falls only with it. Retries back off, twice as long each time. The follower does not touch the log and knows
+//! no connections (`fetcher`).
 
 use bytes::Bytes;
 

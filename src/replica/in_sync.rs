@@ -1,8 +1,8 @@
-//! How far one follower is, as its leader sees it, and what that makes of it.
+//! A follower's progress as its leader sees it, and whether the follower counts as in sync.
 //!
-//! A follower counts only with a fetch of this leader epoch and of its present incarnation: a position from
-//! before may be one it has lost. "Caught up" is Kafka's: a fetch that asks from where the leader's log ended
-//! at the fetch before was caught up then (KIP-16), so a follower under steady load is not behind.
+//! A follower counts only with a fetch of this leader epoch and of its present incarnation: a position from before may be
+//! one it has lost. "Caught up" has Kafka's meaning: a follower that fetches from the leader's log end as of its previous
+//! fetch was caught up at that time (KIP-16), so a follower under steady load is not behind.
 
 use crate::ids::{BrokerEpoch, BrokerId, Offset, Time};
 use crate::plants::{Plant, planted};

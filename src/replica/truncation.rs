@@ -1,8 +1,8 @@
-//! Where two logs of a partition part, and where a follower cuts its own (KIP-101, KIP-279, KIP-595).
+//! Finds where two logs of a partition diverge, and where the follower truncates its log (KIP-101, KIP-279, KIP-595).
 //!
-//! A pair of leader epoch and offset names one record: whoever has it has everything before it. So two logs
-//! are equal up to the end of the newest epoch they share, and it is found by comparing epochs alone.
-//! Each cut shortens the follower's log, so asking again ends. Nothing here changes a log.
+//! A pair of leader epoch and offset names one record: a replica that has it has everything before it. So two logs are
+//! equal up to the end of the newest epoch they share, and it is found by comparing epochs alone. Each cut shortens the
+//! follower's log, so the repeated requests terminate. Nothing here changes a log.
 
 use crate::ids::{LeaderEpoch, Offset};
 use crate::storage::{Epochs, Log};

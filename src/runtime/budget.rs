@@ -1,8 +1,8 @@
-//! Memory that frames under way may own, over all connections of one broker.
+//! The memory budget for incoming frames, over all connections of one broker.
 //!
-//! Guarantees that what was received but not yet handed to the broker stays under a limit, whatever
-//! clients declare or how slowly they send, and that a few large frames leave room for small ones. Whoever waits
-//! puts pressure on the slow ones; it does not choose whom to close.
+//! Guarantees that bytes received but not yet handed to the broker stay under a limit, whatever clients declare or how
+//! slowly they send, and that a few large frames leave room for small ones. A waiting connection puts pressure on the slow
+//! ones; the budget does not choose which to close.
 
 use std::cell::Cell;
 use std::rc::Rc;

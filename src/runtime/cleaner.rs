@@ -1,8 +1,8 @@
 //! Does the cleaner's work away from the broker's thread.
 //!
-//! A run comes from the broker, is carried on by a thread for one step, and goes back, until the broker sends it no more.
-//! Records that are in memory only belong to the broker's thread: there the steps are short, and everybody else has a turn
-//! between them. All brokers of the program share one machine, so one run at a time has the word.
+//! The broker sends a run, a thread advances it by one step and returns it, and this repeats until the broker stops sending
+//! it. Records that are only in memory belong to the broker's thread: there the steps are short, and other work runs
+//! between them. All brokers of the program share one machine, so only one run is active at a time.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;

@@ -1,8 +1,9 @@
 //! The clock a broker is given, and the course all clocks of one cluster follow.
 //!
-//! Guarantees that time never runs backwards within one clock, that clocks that follow one course agree, and that a
-//! moment can be waited for. At full speed it paces by the monotonic clock and follows a system clock that is set ahead, not
-//! one that is set back. Slowed or standing still it asks nobody, and falls behind: [`Clock::behind_us`] says how far.
+//! Guarantees that time never runs backwards within one clock, that clocks that follow one course agree, and that a moment
+//! can be waited for. At full speed it paces by the monotonic clock and follows a system clock that is set ahead, not one
+//! that is set back. When slowed or paused, it ignores the system clock and falls behind: [`Clock::behind_us`] says how
+//! far.
 
 use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};

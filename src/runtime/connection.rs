@@ -1,7 +1,7 @@
 //! One client's connection: read a request, let the broker answer, write the answer, again.
 //!
-//! Guarantees one request in flight, answers in request order, one vectored write per answer, and that
-//! the broker always hears of the end. It decides nothing: what bytes mean is the broker's.
+//! Guarantees one request in flight, answers in request order, one vectored write per answer, and that the broker always
+//! hears of the end. It decides nothing: the broker interprets the bytes.
 
 use std::future::Future as _;
 use std::io;

@@ -1,8 +1,7 @@
 //! A broker's death from outside, as `kill -9` ends a process.
 //!
-//! Guarantees that nothing the broker wanted done is done after the switch was thrown, and that its
-//! sockets are reset instead of closed in good order. It cannot interrupt a call into the broker; the
-//! end comes at the call's return, before its effects.
+//! Guarantees that none of the broker's effects is carried out after the kill, and that its sockets are reset instead of
+//! closed gracefully. It cannot interrupt a call into the broker; the end comes at the call's return, before its effects.
 
 use std::ops::Deref;
 use std::sync::Arc;

@@ -1,8 +1,7 @@
 //! Threads, sockets and the clock that drive a broker.
 //!
-//! One OS thread per broker with its own event loop; connection tasks share the broker on that thread,
-//! so nothing here holds a lock. What a byte means is decided in `broker`; here it is only moved, and
-//! moved within limits (`limits`).
+//! One OS thread per broker with its own event loop; connection tasks share the broker on that thread, so nothing here
+//! holds a lock. `broker` interprets the bytes; this module only moves them, within limits (`limits`).
 
 mod broker_thread;
 mod budget;

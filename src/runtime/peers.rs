@@ -1,11 +1,10 @@
 //! Connections to other brokers: one per peer and lane, made when something is to be sent.
 //!
-//! Guarantees that requests leave in order, that each answer is told once, and that a connection that
-//! cannot be made or is lost is told exactly once, after it was forgotten: whatever is sent from then on
-//! goes over a new one. A line that was hung up says nothing more. Never calls back from inside a call.
-//! Whatever is wrong with the wires between two brokers (`links`), and whatever holds messages back, happens in
-//! `passage`, to whole requests and answers. It does not try again by itself and knows no timeouts but that of
-//! connecting.
+//! Guarantees that requests leave in order, that each answer is reported once, and that a connection that cannot be made or
+//! is lost is reported exactly once, after it was forgotten: whatever is sent from then on goes over a new one. A line that
+//! was hung up reports nothing more. It never calls back from inside a call. `passage` applies the faults of the wires
+//! between two brokers (`links`) and all delays, to whole requests and answers. This module does not try again by itself
+//! and knows no timeouts but that of connecting.
 
 mod passage;
 

@@ -1,7 +1,7 @@
 //! When a broker's picture is built: somebody looks, something changed, the last one is old enough.
 //!
-//! Nothing is built for nobody: after each picture the reader must ask again, so a stalled window
-//! costs the broker nothing.
+//! No picture is built without a reader: after each picture the reader must ask again, so a stalled window costs the broker
+//! nothing.
 
 use std::cell::{Cell, RefCell};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! A picture of the past as a source: it never changes, and nothing can be asked of it.
+//! A picture of the past as a source: it never changes, and it refuses every command.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! The aborted transactions whose markers lie in one segment: what readers of committed records leave out.
 //!
 //! In memory while the segment grows, then in a file beside it. The file says where the segment ended when it was written:
-//! one that does not fit, or is damaged or missing, counts as lost and is made again from the batches.
+//! one that does not fit, or is damaged or missing, counts as lost and is rebuilt from the batches.
 
 use std::path::Path;
 

@@ -1,8 +1,8 @@
 //! How old a segment's records are. Retention by age and searches for a time need to know it.
 //!
-//! The headers of batches say how late their records are. Leaders correct them, but segments that an older klar stored
-//! may hold some that are wrong. Such a segment is read through once, when its age is about to matter.
-//! Records without a timestamp are as old as the last write to their segment, as in Apache Kafka.
+//! The headers of batches hold their records' max timestamp. Leaders correct them, but segments that an older klar stored
+//! may hold some that are wrong. Such a segment is read through once, when its age is about to matter. Records without a
+//! timestamp are as old as the last write to their segment, as in Apache Kafka.
 
 use super::disk::Disk;
 use super::error::StorageError;

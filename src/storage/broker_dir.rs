@@ -1,8 +1,8 @@
 //! The data directory: who may use it, whose it is, and how the last run left its logs.
 //!
-//! One checkpoint holds the recovery points of all logs, and a clean stop leaves one file with the state
-//! of all logs, so that opening thousands of logs touches few files. The clean-stop file is taken away
-//! before anything is written: whoever crashes later was not stopped cleanly.
+//! One checkpoint holds the recovery points of all logs, and a clean stop leaves one file with the state of all logs, so
+//! that opening thousands of logs touches few files. The clean-stop file is removed before anything is written, so a later
+//! crash cannot look like a clean stop.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions, TryLockError};

@@ -1,4 +1,4 @@
-//! What a log is asked to do, under Kafka's names and with Kafka's defaults.
+//! A log's configuration, under Kafka's names and with Kafka's defaults.
 
 use super::tail::TailBudget;
 

@@ -1,7 +1,7 @@
 //! `klar dump FILE`: what a file of a data directory says, as text.
 //!
-//! Goes by the file's name and first bytes; changes nothing and needs no lock. Damage is printed where it
-//! lies, and printing goes on as far as lengths can be believed.
+//! It recognizes the file by its name and first bytes, changes nothing and needs no lock. It prints damage where it occurs,
+//! and continues as long as the lengths are plausible.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};

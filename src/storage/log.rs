@@ -1,11 +1,11 @@
 //! One partition's log: segments of record batches, and what is known about them.
 //!
-//! Verbs, and when to call them: [`Log::open`] at start; [`Log::append`] when a produce request was
-//! validated; [`Log::read`] for a fetch; [`Log::begin_sync`] and [`Log::on_synced`] around an `fsync`
-//! elsewhere; [`Log::apply_retention`] now and then; [`Log::close_clean`] before the program ends.
-//! [`Log::append_marker`] ends a producer's transaction; `stable` says what its readers need to know.
-//! An acked batch reached the operating system before `append` returned: there is no buffer of our own.
-//! The high watermark is the caller's; a log knows only where it starts and ends.
+//! Verbs, and when to call them: [`Log::open`] at start; [`Log::append`] when a produce request was validated;
+//! [`Log::read`] for a fetch; [`Log::begin_sync`] and [`Log::on_synced`] around an `fsync` elsewhere;
+//! [`Log::apply_retention`] now and then; [`Log::close_clean`] before the program ends. [`Log::append_marker`] ends a
+//! producer's transaction; `stable` says what its readers need to know. An acked batch reached the operating system before
+//! `append` returned: the log has no write buffer. The high watermark is the caller's; a log knows only where it starts and
+//! ends.
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};

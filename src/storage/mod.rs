@@ -1,11 +1,10 @@
 //! One replica's log on disk, and the files a data directory holds around it.
 //!
-//! In reading order: `disk` (files, memory, failures), `format` (the checksummed envelope of klar's own
-//! files), `offset_index` and `time_index`, `scan` (what bytes of a segment are worth), `segment`,
-//! `tail` (the newest batches, still in memory), `epochs`, `producers`, `transactions` and `aborted` (what a log knows
-//! besides records), `log` with `append`, `read`, `times`, `ages`, `recovery`, `retention` and `sync`,
-//! `cleaner` (compaction), then `data_dir`
-//! (lock, identity, checkpoints) and `dump`. docs/storage.md draws every file.
+//! In reading order: `disk` (files, memory, failures), `format` (the checksummed envelope of klar's own files),
+//! `offset_index` and `time_index`, `scan` (which bytes of a segment are valid), `segment`, `tail` (the newest batches,
+//! still in memory), `epochs`, `producers`, `transactions` and `aborted` (what a log knows besides records), `log` with
+//! `append`, `read`, `times`, `ages`, `recovery`, `retention` and `sync`, `cleaner` (compaction), then `broker_dir` (lock,
+//! identity, checkpoints) and `dump`. docs/storage.md draws every file.
 //!
 //! A log belongs to one thread and blocks only in short calls; it never calls `fsync` on the append path.
 

@@ -1,8 +1,8 @@
 //! Whose records a directory holds: `partition.metadata`.
 //!
-//! Directories are named after topics, and a topic that is deleted and made again has its name a second time. A broker
-//! that was dead meanwhile finds the old records under the new topic's name, and leader epochs begin at 0 in both: only
-//! the topic's id tells them apart.
+//! Directories are named after topics, and a topic that is deleted and made again reuses its name. A broker that was dead
+//! meanwhile finds the old records under the new topic's name, and leader epochs begin at 0 in both: only the topic's id
+//! tells them apart.
 
 use std::path::Path;
 

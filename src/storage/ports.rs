@@ -1,6 +1,6 @@
-//! On which port each broker of a data directory listened last, so that a start that names none keeps them.
+//! The port on which each broker of a data directory last listened. A start that names no ports reuses them.
 //!
-//! A wish and no promise: what is damaged or torn counts as absent.
+//! The file is only a hint: a damaged or torn one counts as absent.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,10 +1,9 @@
-//! Opening a log: what is there, what it is worth, and what to do about it.
+//! Opening a log: finds its files, checks them, and repairs what is needed.
 //!
-//! After a clean stop nothing is read but the directory: every segment must have the size it had. After
-//! anything else, segments below the recovery point whose index checks out are taken as they are (their
-//! batches are checked when they are first read), everything else is scanned. `scan` holds the rules of
-//! what is cut and what is damage. Files klar did not write are left alone; a file of a newer version is
-//! refused before anything is changed.
+//! After a clean stop nothing is read but the directory: every segment must have the size it had. After anything else,
+//! segments below the recovery point whose index checks out are taken as they are (their batches are checked when they are
+//! first read), everything else is scanned. `scan` holds the rules of truncation and damage. Files klar did not write are
+//! left alone; a file of a newer version is refused before anything is changed.
 
 use std::collections::VecDeque;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! The brokers a data directory belongs to, and who of them votes.
+//! The brokers a data directory belongs to, and which of them vote.
 //!
 //! Written before a broker starts for the first time, so that the next start of the whole cluster brings back
 //! the same brokers with the same voters. Knows directories, not addresses.

@@ -1,10 +1,10 @@
-//! What the bytes of a segment file are worth: whole batches, damage, or a tail to cut.
+//! Classifies the bytes of a segment file: whole batches, damage, or a tail to cut.
 //!
-//! The rules (RELIABILITY, "Disk"): at or above the recovery point the log ends after the last whole
-//! batch in order. Below it nothing is ever cut: what does not read as the next batch is a damaged range
-//! of offsets and of bytes, and reading goes on at the next whole batch behind it.
-//! A whole batch is one of format 2 whose CRC-32C holds, whose offsets continue the log without a gap,
-//! and whose leader epoch is the one the epoch cache has for it, or not smaller than the one before.
+//! The rules (docs/storage.md, "Opening"): at or above the recovery point the log ends after the last whole batch in order.
+//! Below it nothing is ever cut: bytes that do not parse as the next batch form a damaged range of offsets and bytes, and
+//! reading continues at the next whole batch after it. A whole batch is one of format 2 whose CRC-32C holds, whose offsets
+//! continue the log without a gap, and whose leader epoch is the one the epoch cache has for it, or not smaller than the
+//! one before.
 
 use std::io;
 use std::path::{Path, PathBuf};

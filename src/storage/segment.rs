@@ -1,9 +1,9 @@
 //! One segment of a log: a file of record batches and the two indexes over it.
 //!
-//! Only the last segment grows; its index entries live in memory until it is sealed. Batches are read through a shared
-//! map of the file, and what was given out that way is never cut off in place. Batches read back from the file are
-//! checked against their CRC-32C once per start of the program; what was appended since counts as checked. Indexes that
-//! do not check out are rebuilt from the batches.
+//! Only the last segment grows; its index entries live in memory until it is sealed. Batches are read through a shared map
+//! of the file, and bytes handed out that way are never truncated in place. Batches read back from the file are checked
+//! against their CRC-32C once per start of the program; what was appended since counts as checked. Indexes that do not
+//! check out are rebuilt from the batches.
 
 use std::path::{Path, PathBuf};
 

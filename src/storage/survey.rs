@@ -1,7 +1,7 @@
 //! What a log's directory holds, read without changing anything: for the logs of a broker that does not run.
 //!
-//! Guarantees no write and no repair. What the broker will make of a damaged end when it starts again is
-//! `recovery`'s business; here a log ends with the last whole batch.
+//! Guarantees no write and no repair. `recovery` decides what happens to a damaged end at the next start; here a log ends
+//! with the last whole batch.
 
 use std::io;
 use std::path::Path;

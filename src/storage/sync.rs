@@ -1,4 +1,4 @@
-//! Which files of a log are not on the medium yet, and what is known to be.
+//! Tracks which files of a log are not synced yet, and how far the log is known to be synced.
 //!
 //! `fsync` blocks, so it happens elsewhere: [`Log::begin_sync`] names the files and the offset that is safe once they
 //! are synced, and [`Log::on_synced`] takes the result. A failed sync is never retried: the kernel may have dropped the

@@ -1,4 +1,4 @@
-//! The sparse time index of a segment: how late the records up to an offset are.
+//! The sparse time index of a segment: the largest timestamp up to an offset.
 //!
 //! An entry of 12 bytes, as in Kafka: the largest timestamp so far (i64, milliseconds) and the relative
 //! offset (u32) of the last record of the batch that carried it. Timestamps and offsets grow from entry

@@ -1,4 +1,4 @@
-//! One connection to one address: dialed again with a growing pause, with one request under way at most.
+//! One connection to one address: it reconnects with backoff, and has at most one request in flight.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What to say about a cluster that is wrong, slow or cut off.
+//! Messages about a cluster that is wrong, slow or unreachable.
 
 use crate::client::Address;
 use crate::ids::BrokerId;

@@ -1,7 +1,7 @@
 //! What operating systems do differently: files, ports, signals, the console, the pointer, the keyring, and the socket of `klar ctl`.
 //!
-//! `unix` and `windows` offer the same functions with the same promises, which are written down at the Unix ones; at the
-//! Windows ones stands what is different there. No other module names an operating system's interfaces.
+//! `unix` and `windows` offer the same functions with the same promises. The Unix functions document them, and the Windows
+//! ones document what differs. No other module names an operating system's interfaces.
 
 #[cfg(feature = "window")]
 mod keyring;

@@ -1,8 +1,8 @@
 //! End markers on their way to the leaders of the partitions that transactions wrote to.
 //!
-//! Each partition gets the marker of its transaction's one outcome (T3), again and again until its leader says that it is
-//! written there. A partition whose topic is deleted needs none. Nothing is sent before the decision is committed: its owner
-//! adds a transaction only then.
+//! Each partition gets the marker of its transaction's one outcome (T3), resent until its leader confirms the write. A
+//! partition whose topic is deleted needs none. Nothing is sent before the decision is committed: its owner adds a
+//! transaction only then.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! What a coordinator writes, and how it lies in `__transaction_state`, in Kafka's own bytes.
+//! The records that a coordinator writes to `__transaction_state`, in Kafka's own format.
 
 use bytes::Bytes;
 

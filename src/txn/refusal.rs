@@ -1,4 +1,4 @@
-//! Why a coordinator does not do what a producer asks.
+//! Why a coordinator refuses a producer's request.
 
 /// Each is one of Kafka's error codes (`broker/coordinators` says which).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

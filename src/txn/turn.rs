@@ -1,4 +1,4 @@
-//! What goes into a verb beside its request, and what comes out of it.
+//! A verb's inputs besides its request, and its outputs.
 
 use super::{Record, Refusal};
 use crate::ids::{ProducerEpoch, ProducerId, Time};

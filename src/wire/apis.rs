@@ -1,6 +1,6 @@
 //! The API table, generated from `assets/protocol/`, and the ApiVersions answer made from it.
 //!
-//! Every API with a definition has a row; which of them a broker answers is the broker's to say.
+//! Every API with a definition has a row; the broker decides which of them it answers.
 
 use std::ops::RangeInclusive;
 

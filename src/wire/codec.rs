@@ -1,7 +1,7 @@
 //! What generated structs are made of: the trait each implements, the errors, records in pieces.
 //!
-//! [`Item`] is one thing that can stand in an array; whole messages have `decode` and `encode` of their
-//! own, which check the version first. `Reader` and `Writer` hold everything the wire format is.
+//! [`Item`] is one thing that can be an array element; whole messages have their own `decode` and `encode`, which check the
+//! version first. `Reader` and `Writer` implement the whole wire format.
 
 use bytes::Bytes;
 

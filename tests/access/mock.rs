@@ -1,4 +1,4 @@
-//! The front door of a broker: TLS, ApiVersions and SASL, written without klar's own wire code.
+//! A mock broker's connection setup: TLS, ApiVersions and SASL, written without klar's own wire code.
 
 use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};

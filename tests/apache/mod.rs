@@ -1,5 +1,5 @@
-//! Apache Kafka's own brokers as processes, for what is worth comparing with them: `make bench` and `make compare`
-//! share this file. They are installed from Maven Central when first wanted; that takes `mvn`, running them `java`.
+//! Apache Kafka's own brokers as processes, for comparisons: `make bench` and `make compare` share this file. They are
+//! installed from Maven Central when first wanted; that takes `mvn`, running them `java`.
 
 #[allow(dead_code, reason = "not every program that shares this file logs in")]
 mod secure;

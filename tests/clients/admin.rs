@@ -1,4 +1,4 @@
-//! What admin clients are answered: each case is a verb of a driver and asserted there.
+//! The answers to admin clients: each case is a verb of a driver and asserted there.
 
 use crate::broker::Broker;
 use crate::driver::Driver;

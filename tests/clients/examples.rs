@@ -1,4 +1,4 @@
-//! The projects of `docs/examples`, tested as a developer tests them who copied one: once with klar as a program, and once
+//! The projects of `docs/examples`, tested as a developer would after copying one: once with klar as a program, and once
 //! with klar in a container, which Testcontainers starts.
 
 use std::os::unix::fs::symlink;

@@ -1,7 +1,7 @@
-//! Foreign clients in consumer groups: members come, go and die, and every record is read, none twice that was
-//! committed, by one owner at a time.
+//! Foreign clients in consumer groups: members come, go and die, and every record is read by one owner at a time. No record
+//! is read again after its offset was committed.
 //!
-//! A member is a process that tells what it owns, reads and has committed, line by line (see the README). The
+//! A member is a process that reports what it owns, reads and has committed, line by line (see the README). The
 //! coordinator's own account, from `klar ctl snapshot`, must agree at the end.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,5 +1,5 @@
-//! What is produced and what must come back, as lines of text: comparing lines is comparing bytes, since keys,
-//! values and headers stand in them as hexadecimal.
+//! The records to produce and expect, as lines of text. Keys, values and headers are in hexadecimal, so comparing lines
+//! compares bytes.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt::Write as _;

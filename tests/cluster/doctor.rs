@@ -1,4 +1,4 @@
-//! What the connection doctor says of clients that speak byte by byte.
+//! What the connection doctor says of clients that are scripted byte by byte.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;

@@ -1,5 +1,5 @@
-//! Every lesson from its first step to its last on three real brokers: each answer comes, says what happened, and
-//! nothing is left behind, also by whoever leaves in the middle.
+//! Every lesson from its first step to its last on three real brokers: each answer comes, says what happened, and nothing
+//! is left behind, even if the user leaves in the middle.
 //!
 //! Lessons are read when the test runs, so their texts and acts can be tried without a build:
 //! `KLAR_LESSON=crash cargo test --test cluster -- --ignored --nocapture lessons` runs the files with that in their names.

@@ -1,4 +1,4 @@
-//! The program as a person meets it: real processes, real sockets, real files.
+//! The program as a user runs it: real processes, real sockets, real files.
 
 #![allow(clippy::unwrap_used)]
 

@@ -1,4 +1,4 @@
-//! Clients of other protocols are named and sent away at once.
+//! Clients of other protocols are identified and disconnected at once.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;

@@ -1,8 +1,8 @@
-//! Both promises to users: what an earlier release stored opens whole, and what was written against it keeps working.
+//! Both promises to users: an earlier release's data opens completely, and code written against it keeps working.
 //!
 //! `tests/released` has a folder for each format that was ever released. Its `*.tar.gz` are data directories left by a
 //! clean stop; the `*.json` beside each says what must be read back. `ctl.json` lists commands of that release with their
-//! exit status and the JSON fields they printed: fields may join, none may go.
+//! exit status and the JSON fields they printed: fields may be added, but none removed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

@@ -1,4 +1,4 @@
-//! Start files on a running cluster: applied, applied again, gone back to, written down and applied elsewhere.
+//! Start files on a running cluster: apply, apply again, reset, export, and apply elsewhere.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! `klar sim` as somebody runs it who ends it before it is through.
+//! `klar sim` when the user interrupts it.
 
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::process::{Command, Stdio};

@@ -1,4 +1,4 @@
-//! What a cluster promises when topics are made, brokers stop in an orderly way, and records are given up.
+//! What a cluster promises when topics are created, brokers shut down cleanly, and records are given up.
 
 use klar::ids::BrokerId;
 use klar::inspect::Durability;

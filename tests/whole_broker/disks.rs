@@ -1,4 +1,4 @@
-//! What a broker makes of disks that fail, fill up, or come back with something else on them.
+//! How a broker handles disks that fail, fill up, or come back with something else on them.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};

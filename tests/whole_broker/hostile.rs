@@ -1,5 +1,5 @@
-//! Hostile requests: numbers no client would send, names twice, lengths that lie. Nothing panics, nothing is
-//! lost, and an answer or a closed connection is what comes of each.
+//! Hostile requests: numbers no client would send, names twice, lengths that lie. Nothing panics, nothing is lost, and each
+//! request gets an answer or a closed connection.
 
 use bytes::Bytes;
 

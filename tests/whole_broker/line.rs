@@ -1,4 +1,4 @@
-//! The thin line through the broker: connect, create, produce, fetch, list offsets, restart.
+//! The basic path through the broker: connect, create, produce, fetch, list offsets, restart.
 
 use klar::ids::ConnectionId;
 use klar::inspect::EventKind;

@@ -1,4 +1,4 @@
-//! What clients of each listener are told, by every request that names brokers.
+//! The addresses that clients of each listener get, from every request that names brokers.
 
 use klar::broker::{Advertised, Listener};
 use klar::ids::BrokerId;

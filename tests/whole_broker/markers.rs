@@ -1,5 +1,5 @@
-//! Transactions as a partition's leader has them: markers, isolation levels, and what does not belong. Coordinators are not
-//! asked here: clients of older versions may do without.
+//! Transactions on a partition's leader: markers, isolation levels, and what does not belong. Coordinators are not asked
+//! here: clients of older versions may do without.
 
 use bytes::Bytes;
 

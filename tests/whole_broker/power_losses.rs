@@ -1,4 +1,4 @@
-//! What a power loss takes back: a decision that was not synced, and then all that followed from it.
+//! What a power loss undoes: a decision that was not synced, and everything that followed from it.
 
 use klar::inspect::Durability;
 use klar::wire::messages::incremental_alter_configs::{

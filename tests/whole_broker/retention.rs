@@ -1,4 +1,4 @@
-//! Which records go and which stay: by the times of the records themselves, as often as the setting says, and for good.
+//! Which records retention deletes: by their own timestamps, as often as the setting says, and permanently.
 
 use bytes::Bytes;
 

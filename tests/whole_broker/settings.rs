@@ -1,5 +1,5 @@
-//! Settings as Apache Kafka 4.4 has them: every name is taken, described with its type and default, and refused with
-//! the same codes. The right values come from Kafka's ConfigDefs and from a broker of it that was asked the same.
+//! Settings as Apache Kafka 4.4 has them: every name is taken, described with its type and default, and refused with the
+//! same codes. The right values come from Kafka's ConfigDefs and from a Kafka broker that got the same requests.
 
 use klar::inspect::Durability;
 use klar::wire::messages::describe_configs::{

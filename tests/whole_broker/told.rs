@@ -1,4 +1,4 @@
-//! What three brokers tell of their replicas, and which events they tell with which causes.
+//! What three brokers report about their replicas, and which events they report with which causes.
 
 use klar::ids::{BrokerId, LeaderEpoch, Offset};
 use klar::inspect::{Asker, Durability, EventKind, ReplicaState, WaitsFor};

@@ -1,5 +1,5 @@
-//! Transactions on whole brokers: who coordinates them, what clients of each age are told, and what another coordinator
-//! finishes.
+//! Transactions on whole brokers: who coordinates them, the answers to clients of each version, and what another
+//! coordinator finishes.
 
 use klar::ids::{BrokerId, ProducerEpoch, ProducerId};
 use klar::inspect::{Durability, EventKind, TransactionState};

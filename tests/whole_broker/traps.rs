@@ -1,4 +1,4 @@
-//! The traps of the protocol notes, each seen to break a real client, by their numbers.
+//! Protocol pitfalls, by number. Each was seen to break a real client.
 
 use bytes::Bytes;
 

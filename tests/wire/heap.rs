@@ -1,4 +1,4 @@
-//! An allocator that counts, per thread, what is held and what was held at most.
+//! An allocator that counts, per thread, the current and the peak memory.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;

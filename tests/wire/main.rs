@@ -1,8 +1,8 @@
 //! The codec against every message in every version: made from the tables, cut, flipped, lied to, and
 //! compared with another implementation.
 //!
-//! `golden` writes bodies from the static field tables with an encoder of its own, so a mistake in the
-//! generated code cannot hide behind the same mistake here. `heap` counts what decoding allocates.
+//! `golden` writes bodies from the static field tables with a separate encoder, so a mistake in the generated code cannot
+//! hide behind the same mistake here. `heap` counts what decoding allocates.
 
 #![allow(clippy::unwrap_used)]
 

@@ -1,4 +1,4 @@
-//! Record batches made to hurt whoever opens them: what they cost in heap, whatever they claim.
+//! Hostile record batches: how much heap it costs to open them, whatever they claim.
 
 use std::io::Write as _;
 

@@ -1,4 +1,4 @@
-//! What is read is written back, byte for byte.
+//! Every decoded message encodes back to the same bytes.
 
 use bytes::Bytes;
 use klar::wire::apis::RECORD_VALUES;

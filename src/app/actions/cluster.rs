@@ -1,4 +1,4 @@
-//! What can be done in the Cluster view.
+//! Actions of the Cluster view.
 
 use egui::Key;
 

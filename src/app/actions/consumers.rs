@@ -1,4 +1,4 @@
-//! What can be done to one of klar's own consumers.
+//! Actions on one of klar's own consumers.
 
 use super::Action;
 use crate::app::query::consumers::{Act, acts, start};

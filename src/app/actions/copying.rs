@@ -1,4 +1,4 @@
-//! Copies between clusters: what begins, cancels and resumes them.
+//! Actions that start, cancel and resume copies between clusters.
 
 use super::Action;
 use super::transfers::topic;

@@ -1,4 +1,4 @@
-//! What can be done in every view.
+//! Actions that work in every view.
 
 use egui::Key;
 

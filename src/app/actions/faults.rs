@@ -1,4 +1,4 @@
-//! Breaking and mending what is selected.
+//! Actions that break and repair the selection.
 
 use egui::Key;
 

@@ -1,4 +1,4 @@
-//! Following one key of records through every view.
+//! Following one record key through every view.
 
 use egui::Key;
 

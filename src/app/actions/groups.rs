@@ -1,4 +1,4 @@
-//! What can be done in the Groups view.
+//! Actions of the Groups view.
 
 use std::sync::Arc;
 

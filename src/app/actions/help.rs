@@ -1,4 +1,4 @@
-//! What helps where something shows nothing: the click below the reason.
+//! The fix that an empty list offers below its reason for being empty.
 
 use crate::app::query::consumers::start;
 use crate::app::query::groups::can_join;

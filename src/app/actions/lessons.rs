@@ -1,4 +1,4 @@
-//! What can be done with the lesson in sight.
+//! Actions on the lesson in view.
 
 use egui::Key;
 

@@ -1,8 +1,8 @@
 //! Everything that can be done with the keyboard or the palette, in one table.
 //!
-//! A row of [`TABLE`] gives the palette, the shortcut sheet, the manual and the keyboard their entry, so they cannot
-//! disagree. No shortcut acts while a text field has the keyboard or a dialog is open. Letters do nothing while a form
-//! was used last, and what breaks or deletes something needs a click or an arrow key in the view first ([`Hands`]).
+//! The palette, the shortcut sheet, the manual and the keyboard all read [`TABLE`], so they cannot disagree. No shortcut
+//! acts while a text field has focus or a dialog is open. Letters do nothing while a form was used last, and destructive
+//! actions need a click or an arrow key in the view first ([`Hands`]).
 
 pub mod cluster;
 pub mod clusters;

@@ -1,4 +1,4 @@
-//! The way to a moment of the last minutes, on from there, and back to now.
+//! Actions that jump to a moment of the last minutes, play on from there, and return to the present.
 
 use egui::Key;
 

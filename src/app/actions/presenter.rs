@@ -1,4 +1,4 @@
-//! Presenting: it begins and ends with `F5`, and the arrow keys go through an experiment.
+//! Presenter mode: `F5` starts and ends it, and the arrow keys step through an experiment.
 
 use egui::Key;
 

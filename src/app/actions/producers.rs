@@ -1,4 +1,4 @@
-//! What can be done to the transaction of one of klar's own producers.
+//! Actions on the transaction of one of klar's own producers.
 
 use super::Action;
 use crate::app::scene::Scene;

@@ -1,4 +1,4 @@
-//! What fills a cluster: scenes, which go again with all that they made, and start files.
+//! Actions that fill a cluster: start files, and scenes, which can be removed with everything they created.
 
 use egui::Key;
 

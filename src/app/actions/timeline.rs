@@ -1,4 +1,4 @@
-//! What can be done in the Timeline view.
+//! Actions of the Timeline view.
 
 use super::Action;
 use crate::app::query::reported;

@@ -1,4 +1,4 @@
-//! What can be done in the Topics view.
+//! Actions of the Topics view.
 
 use egui::Key;
 

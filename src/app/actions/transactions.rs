@@ -1,4 +1,4 @@
-//! What can be done about transactions, whoever writes in them.
+//! Actions on the transactions of any producer.
 
 use egui::Key;
 

@@ -1,4 +1,4 @@
-//! Records that come from files and go to files: what begins, ends and shows it.
+//! Actions that start, end and show imports and exports of records.
 
 use egui::Key;
 

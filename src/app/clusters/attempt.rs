@@ -1,5 +1,5 @@
-//! One attempt to get into a cluster. It waits for the keyring, the disk and the network, so it runs on its own thread, and
-//! it changes nothing, so cancelling it means not taking its result.
+//! One attempt to connect to a cluster. It waits for the keyring, the disk and the network, so it runs on its own thread.
+//! It changes nothing, so cancelling it only discards its result.
 
 use super::passwords;
 use crate::access::{self, Access, Password, Passwords, Profile};

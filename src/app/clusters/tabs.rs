@@ -1,4 +1,4 @@
-//! What says which cluster the window shows: a tab for each open one, the window's edge, and its title.
+//! Shows which cluster is in view: a tab for each open one, the window's edge, and its title.
 
 use egui::{
     Align2, Color32, Context, CornerRadius, Frame, Id, LayerId, Margin, Order, Panel, Role, Sense,

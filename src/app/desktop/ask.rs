@@ -1,4 +1,4 @@
-//! Asks the disk on a thread of its own, so that the window never waits for it.
+//! Reads the disk on a separate thread, so the window never waits for it.
 
 use std::io;
 use std::sync::mpsc::{Receiver, channel};

@@ -1,4 +1,4 @@
-//! The beginning of a file of records: what it shows, for whoever decides how to read it.
+//! A sample from the start of a file of records, so the user can decide how to read the file.
 
 use std::fs::File;
 use std::io::{self, Read as _};

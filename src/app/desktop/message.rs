@@ -1,4 +1,4 @@
-//! A message for somebody who clicked on klar and has neither its window nor a terminal.
+//! A message for a user who started klar with a click and has neither its window nor a terminal.
 
 /// Shows why there is no window, until it is closed.
 pub fn show(why: &str) {

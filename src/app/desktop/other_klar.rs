@@ -1,6 +1,6 @@
 //! Starts another klar beside this one, with a separate cluster that keeps nothing.
 //!
-//! It is a process of its own, so what breaks there breaks nothing here, and its window outlives this one.
+//! It is a separate process, so its failures do not affect this one, and its window outlives this one.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read as _, Seek as _, SeekFrom};

@@ -1,4 +1,4 @@
-//! Shows before and after of a destructive command to a remote cluster, and asks for the name.
+//! Shows the state before and after a destructive command on a remote cluster, and asks for the name.
 
 use egui::{Key, Label, RichText, ScrollArea, Ui};
 

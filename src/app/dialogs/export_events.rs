@@ -1,4 +1,4 @@
-//! The dialog that writes what the timeline shows to a file.
+//! The dialog that exports the timeline's events to a file.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The dialogs that ask before a group, or what it committed for a partition, is deleted.
+//! The dialogs that confirm deleting a group, or its committed offset for a partition.
 
 use egui::Ui;
 

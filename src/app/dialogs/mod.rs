@@ -1,4 +1,4 @@
-//! What is shown over the views: the palette, the shortcut sheet, the Connect card.
+//! Overlays on the views: the palette, the shortcut sheet, the Connect card.
 
 mod connect;
 mod copying;

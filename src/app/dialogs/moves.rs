@@ -1,4 +1,4 @@
-//! The dialogs that move a partition: its replicas, with what is copied and what is put at risk, and its leader.
+//! The dialogs that move a partition's replicas or its leader. For replicas they show what is copied and what is at risk.
 
 use egui::{Label, RichText, Role, Ui, WidgetInfo};
 

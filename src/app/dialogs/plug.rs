@@ -1,4 +1,4 @@
-//! The dialog that asks before the plug is pulled, and says what an ack is worth then.
+//! The dialog that confirms pulling the plug, and says what an ack guarantees in that case.
 
 use egui::Ui;
 

@@ -1,4 +1,4 @@
-//! The dialog that asks before a broker leaves the cluster: what stands in the way, and what would be lost.
+//! The dialog that asks before a broker leaves the cluster: what blocks the removal, and what would be lost.
 
 use egui::Ui;
 

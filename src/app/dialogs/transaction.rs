@@ -1,4 +1,4 @@
-//! The dialogs that ask before a transaction is aborted: what it wrote is lost to all who read committed records.
+//! The dialogs that confirm aborting a transaction: `read_committed` consumers will never see its records.
 
 use egui::Ui;
 

@@ -1,4 +1,4 @@
-//! A term of Kafka's that was looked for in the palette: the card that its label opens elsewhere.
+//! A Kafka term found in the palette. It shows the same card that the term's label opens elsewhere.
 
 use egui::Ui;
 

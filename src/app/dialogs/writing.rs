@@ -1,4 +1,4 @@
-//! A file that is written for a dialog, and what came of it.
+//! Writes a file for a dialog and keeps the result.
 
 use egui::Ui;
 

@@ -1,4 +1,4 @@
-//! The search of the Records tab: what is typed and chosen, the query it becomes, and how far that query is.
+//! The search of the Records tab: what is typed and chosen, the query it becomes, and the query's progress.
 
 use serde::{Deserialize, Serialize};
 

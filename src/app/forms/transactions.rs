@@ -1,4 +1,4 @@
-//! The part of the produce form about transactions: whose they are, how long each lasts and how it ends.
+//! The transaction fields of the produce form: the transactional id, how long each transaction lasts and how it ends.
 
 use super::number::number;
 use crate::inspect::{ProducerPlan, TransactionalPlan};

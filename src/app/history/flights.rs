@@ -1,8 +1,8 @@
-//! Requests that fly along their wire for a moment after they happened.
+//! Animates requests along their wire for a moment after they happened.
 //!
-//! Each picture says how many requests every connection has made. What is new since the last picture takes off as one
-//! flight per connection, at least [`APART_US`] after the one before it; the flight says how many requests it stands
-//! for. Nothing flies that no broker counted, and no request that brokers send each other while nothing happens.
+//! Each picture says how many requests every connection has made. The requests since the last picture start as one flight
+//! per connection, at least [`APART_US`] after the previous flight. A flight shows how many requests it stands for. Only
+//! requests that a broker counted fly, and idle traffic between brokers does not.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,8 +1,7 @@
-//! What the window remembers of consumer groups: how far each partition's reader was, who owned it, and when the group
-//! rebalanced.
+//! What the window remembers of consumer groups: each partition's progress and owner, and when the group rebalanced.
 //!
-//! Everything is bounded. Looking at a group takes as long as it has partitions, so each frame looks at a few groups
-//! and the next frame continues. When a series grows too long, its older half loses every second sample.
+//! Everything is bounded. The cost of looking at a group grows with its partitions, so each frame looks at a few groups and
+//! the next frame continues. When a series grows too long, its older half loses every second sample.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};

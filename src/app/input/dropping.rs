@@ -1,7 +1,7 @@
 //! Files that are dragged over the window from elsewhere, and the topic that lies under them.
 //!
-//! Whatever shows a topic says so with [`takes_files`] while it is drawn; the last one under the files gets them. Another
-//! program has the pointer meanwhile, so the desktop is asked where it is ([`set_place`]).
+//! A widget that shows a topic calls [`takes_files`] while it is drawn; the last one under the files gets them. Another
+//! program holds the pointer during the drag, so klar asks the desktop for its position ([`set_place`]).
 
 use std::path::PathBuf;
 

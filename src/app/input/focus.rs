@@ -1,4 +1,4 @@
-//! What has the keyboard, where that decides what the arrow keys mean.
+//! The keyboard focus, where it decides what the arrow keys do.
 
 use egui::{Context, Id, Memory};
 

@@ -1,7 +1,7 @@
 //! What the user used last, which decides which shortcuts may act.
 //!
-//! When a text field loses the keyboard, its letters must not become commands. So letters do nothing while a form was
-//! used last, and keys that break or delete something act only after a click or an arrow key in the view.
+//! When a text field loses focus, its letters must not become commands. So letters do nothing while a form was used last,
+//! and keys that break or delete something act only after a click or an arrow key in the view.
 
 use egui::{Context, Order, Pos2, Rect};
 

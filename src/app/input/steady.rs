@@ -1,8 +1,9 @@
 //! Nothing moves or changes its meaning under the pointer within a second of a click.
 //!
-//! A press at the place of the last click counts only if the same thing is still there, so a double click on *Kill*
-//! never reaches the *Restart* that took its place ([`Steady`]). What stands above other things keeps its height
-//! meanwhile ([`height`]), and so does what takes room from below ([`room`]). A double click asks for a change only once ([`Doubles`]).
+//! A press at the place of the last click counts only if the same thing is still there, so a double click on *Kill* never
+//! reaches the *Restart* that took its place ([`Steady`]). During that second, a widget above others keeps its height
+//! ([`height`]), and so does one that takes room from below ([`room`]). A double click asks for a change only once
+//! ([`Doubles`]).
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher};

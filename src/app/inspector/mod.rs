@@ -1,4 +1,4 @@
-//! The right panel: whatever is selected, its facts, what just happened to it, and its actions.
+//! The right panel: the selection's facts, recent events and actions.
 
 pub mod broker;
 mod connection;

@@ -1,6 +1,6 @@
 //! A record: its key, value and headers, its batch and where it lies, and what can be done with it.
 //!
-//! Long values are opened in parts; only the lines in sight are laid out.
+//! Long values are opened in parts; only the lines in view are laid out.
 
 use std::sync::Arc;
 

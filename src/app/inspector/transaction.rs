@@ -1,4 +1,4 @@
-//! A transaction: how long it is open and may be, what it wrote and will commit, and who waits for it.
+//! A transaction: its age and timeout, what it wrote and will commit, and who waits for it.
 
 use egui::{CornerRadius, Rect, Role, Sense, Ui, WidgetInfo, vec2};
 

@@ -1,4 +1,4 @@
-//! The first words of Kafka, for somebody who begins: each with what the cluster has of it.
+//! Basic Kafka terms for beginners, each with an example from the cluster.
 
 use egui::Ui;
 

@@ -1,4 +1,4 @@
-//! klar's own consumers as the consume panel lists them: how each stands, what it read last, and what can be done.
+//! klar's own consumers as the consume panel lists them: each one's state, last records and actions.
 
 use egui::{Align, Layout, Role, Ui, WidgetInfo};
 

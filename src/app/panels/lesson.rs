@@ -1,7 +1,7 @@
-//! The panel that leads through an experiment: what one has to know, the question, the answer once it has happened.
+//! The panel that guides the user through an experiment: the background, the question, and the answer once it has happened.
 //!
-//! What was clicked stays where it is for a second: guesses stand still until their answer comes, and the foot has the
-//! same three buttons all the way.
+//! A clicked control stays in place for a second: guesses do not move until their answer comes, and the footer always has
+//! the same three buttons.
 
 use egui::{
     Align, CornerRadius, Frame, Label, Layout, Margin, Rect, RichText, Role, ScrollArea, Sense,

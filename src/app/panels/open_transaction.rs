@@ -1,4 +1,4 @@
-//! The transaction of one of klar's own producers: since when it is open, how those before it ended, and what ends it.
+//! The transaction of one of klar's own producers: when it began, how earlier ones ended, and the buttons that end it.
 
 use egui::{Role, Ui, WidgetInfo};
 

@@ -1,4 +1,4 @@
-//! A key or a value of the produce panel: a text field, or what is too long for one.
+//! A key or a value of the produce panel: a text field, or a stand-in for content that is too long for one.
 
 use egui::{Event, Label, RichText, ScrollArea, TextEdit, Ui};
 

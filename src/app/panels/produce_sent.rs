@@ -1,4 +1,4 @@
-//! The foot of the produce panel: its buttons, what came of them, and the producers that run.
+//! The footer of the produce panel: its buttons, their outcomes, and the running producers.
 
 use std::sync::Arc;
 

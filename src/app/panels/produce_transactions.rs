@@ -1,4 +1,4 @@
-//! What the produce panel asks about transactions: one box to tick, and the rest only once it is.
+//! The transaction options of the produce panel: one checkbox, and the other fields once it is ticked.
 
 use egui::{ComboBox, Role, Ui, WidgetInfo};
 

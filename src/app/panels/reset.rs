@@ -1,4 +1,4 @@
-//! The panel that moves what a group has committed: where to, which partitions, what that changes, and who must leave
+//! The panel that resets a group's committed offsets: where to, which partitions, what that changes, and who must leave
 //! first.
 
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What a fault did, as text to be copied, and its name for those who cannot see its card.
+//! A fault's effects as text to copy, and its name for users who cannot see its card.
 
 use crate::app::format;
 use crate::inspect::faults::Fault;

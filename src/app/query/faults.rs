@@ -1,8 +1,7 @@
-//! What is broken, and what can be broken or mended: the commands that a broker, a link, a partition or the cluster
-//! offers now.
+//! Current faults, and the commands that break or repair a broker, a link, a partition or the cluster right now.
 //!
-//! The cluster's picture, the inspector, the keys and the palette all take their commands from here. Faults are read
-//! from the picture, so each is shown for exactly as long as it lasts, whoever caused it.
+//! The cluster's picture, the inspector, the keys and the palette all take their commands from here. Faults are read from
+//! the picture, so each is shown for exactly as long as it lasts, no matter who caused it.
 
 use super::moves;
 use super::replicas::{ReplicaRole, is_up};

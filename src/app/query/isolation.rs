@@ -1,4 +1,4 @@
-//! What consumers are given of a log: everything below the high watermark, or only what is committed.
+//! The part of a log that consumers get: everything below the high watermark, or only committed records.
 
 use std::collections::BTreeMap;
 

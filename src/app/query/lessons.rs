@@ -1,4 +1,4 @@
-//! What stands in the way of a lesson: names that somebody has, brokers that are missing, others who would feel it.
+//! Obstacles to a lesson: names that are taken, missing brokers, and other users that it would affect.
 
 use std::collections::BTreeSet;
 

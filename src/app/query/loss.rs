@@ -1,4 +1,4 @@
-//! What a command would destroy on a remote cluster: the name to type, and before and after.
+//! What a command would destroy on a remote cluster: the name to type, and the state before and after.
 //!
 //! A command that is not listed as harmless counts as destructive, so a new one cannot slip through.
 

@@ -1,7 +1,7 @@
 //! Questions to a picture: pure functions, so that every view gives the same answer.
 //!
-//! A topic, partition, broker or group is found by methods of the picture itself. What is here adds up, judges, and puts
-//! into words. Knows nothing of egui or of what the user has selected.
+//! The picture's own methods find a topic, partition, broker or group. This module adds up, evaluates and puts into words.
+//! It knows nothing of egui or of the user's selection.
 
 pub mod census;
 pub mod cleaning;

@@ -1,5 +1,5 @@
-//! Moving replicas and leaders: what a drop on another broker would do, what a move copies and risks, how far it is,
-//! and how to undo it once it has ended.
+//! Moving replicas and leaders: what a drop on another broker would do, what a move copies and risks, its progress, and how
+//! to undo it once it has ended.
 //!
 //! A move is a reassignment: the new replicas are added, copy the leader's log and join the ISR. Only then are the old
 //! ones deleted.

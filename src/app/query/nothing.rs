@@ -1,4 +1,4 @@
-//! Why something shows nothing, read from the picture, and the one thing that helps.
+//! Why a view or list is empty, read from the picture, and the one action that helps.
 
 use super::groups::{partitions, state_words, transaction_of};
 use super::reported::has_offsets;

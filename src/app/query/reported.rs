@@ -1,4 +1,4 @@
-//! Which numbers a picture of a remote cluster has, and what stands in place of the others.
+//! Which numbers a picture of a remote cluster has, and what is shown in place of the others.
 //!
 //! klar's own brokers report everything, so for them each function gives the plain number.
 

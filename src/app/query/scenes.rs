@@ -1,4 +1,4 @@
-//! Scenes people know Kafka by: each fills the cluster, and goes again with all that it made.
+//! Typical uses of Kafka as scenes. Each fills the cluster, and can be removed with everything it created.
 //!
 //! A scene is a start file like any other (`assets/scenes/`) that is part of the program.
 

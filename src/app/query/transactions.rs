@@ -1,4 +1,4 @@
-//! Transactions that have not ended: where they write, who waits for them, and which of them nobody will end.
+//! Open transactions: where they write, who waits for them, and which of them are hanging.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,4 @@
-//! Imports and exports in words: which of them have a line, how far each is, and how it ended.
+//! Imports and exports in words: which of them have a line, each one's progress, and how it ended.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;

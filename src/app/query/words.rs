@@ -1,4 +1,4 @@
-//! Kafka's terms as the window explains them: two sentences each, and what the cluster in sight has of it.
+//! Kafka's terms as the window explains them: two sentences each, and an example from the cluster in view.
 //!
 //! A label that means a term says so in [`Word::labels`], letter for letter; `tests/window/words.rs` walks all labels of
 //! the window. The palette finds a term by each of its names.

@@ -1,4 +1,4 @@
-//! A line above the view for each copy between clusters: how far it is, then how it ended.
+//! A line above the view for each copy between clusters: its progress, then how it ended.
 
 use egui::{Align, Color32, Label, Layout, RichText, ScrollArea, Ui, vec2};
 

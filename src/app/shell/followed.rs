@@ -1,4 +1,4 @@
-//! The key that is followed, named in every view below the navigation.
+//! Names the followed key below the navigation, in every view.
 
 use egui::{
     CornerRadius, Frame, Margin, Panel, Role, Sense, Stroke, StrokeKind, Ui, WidgetInfo, pos2, vec2,

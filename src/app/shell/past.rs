@@ -1,4 +1,4 @@
-//! The band across the window while the past is shown: which moment it is, and how to go on from there.
+//! The band across the window while the past is shown: which moment it is, and how to continue from there.
 
 use egui::{
     Align, Button, Color32, Label, Layout, Rect, Response, RichText, Role, Sense, Stroke, Ui,

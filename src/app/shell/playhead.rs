@@ -1,4 +1,4 @@
-//! The past on the timeline: what is kept of it, the moment that is shown, and the hand that moves it.
+//! The past on the timeline: the recorded range, the moment that is shown, and the playhead that moves it.
 
 use egui::{Align2, CursorIcon, Painter, Rect, Response, Stroke, pos2, vec2};
 

@@ -1,5 +1,5 @@
-//! Presenter mode: the view, large enough for the last row, between a line that says how the cluster is and the
-//! timeline. What an experiment says stands beside it. Keys and clicks are shown to the audience.
+//! Presenter mode: the view, large enough for the last row, between a line that says how healthy the cluster is and the
+//! timeline. An experiment's text appears beside it. Keys and clicks are shown to the audience.
 //!
 //! The whole window is enlarged until it is [`HEIGHT`] points high. Its smallest letters then are a seventieth of the
 //! screen's height, as `tests/window/presenter.rs` checks: eight minutes of arc from six screen heights away, where the

@@ -1,4 +1,4 @@
-//! The card of a term that somebody points at or has clicked, beside its label.
+//! The card of a term that the user hovers over or has clicked, beside its label.
 
 use egui::{
     Context, Frame, Margin, Popup, PopupCloseBehavior, RectAlign, Response, SetOpenCommand, Tooltip,

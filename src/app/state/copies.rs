@@ -1,4 +1,4 @@
-//! The copies between clusters that were confirmed in this window. They stay in sight whichever cluster is shown.
+//! The copies between clusters that were confirmed in this window. They stay visible whichever cluster is shown.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -1,6 +1,6 @@
-//! The cards that faults leave: which of them is in sight, and how much of it.
+//! The cards that faults leave: which one is visible, and how much of it.
 //!
-//! A fault's outcome is known only after a while. So what was known before is kept, and the past shows that.
+//! A fault's outcome is known only after a while. So its earlier states are kept, and the past shows those.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

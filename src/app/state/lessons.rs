@@ -1,4 +1,4 @@
-//! The lesson that is under way: when it begins, what of it is shown, and what comes after it.
+//! The running lesson: when it begins, which part is shown, and what follows it.
 //!
 //! The engine (`crate::lessons`) sees each picture once a frame and sends its commands itself. The panel and the keys
 //! only [`Ask`].

@@ -1,4 +1,4 @@
-//! Which moment of the past is looked at, and how time goes on there.
+//! Which moment of the past is shown, and how time advances there.
 
 use crate::ids::Time;
 

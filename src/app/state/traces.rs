@@ -1,7 +1,7 @@
-//! What lessons made in a cluster, remembered until it is gone.
+//! Remembers what lessons created in a cluster until it is gone.
 //!
-//! A lesson removes what it made when it is left. Where klar ended in the middle of one, the next window on that cluster
-//! removes it.
+//! A lesson removes what it created when the user leaves it. If klar exited in the middle of a lesson, the next window on
+//! that cluster cleans up.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! The views of the middle, all of one shape, and the one list that registers them.
+//! The views in the middle of the window, all with the same interface, and the one list that registers them.
 
 use egui::Ui;
 

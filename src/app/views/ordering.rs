@@ -1,5 +1,5 @@
-//! When the rows of a table are ordered anew: at once when somebody wishes for something else, and for a new picture
-//! a few times a second at most where they are sorted by a number, so that they do not dance.
+//! Decides when a table is re-sorted: at once when the user asks for another order. A table sorted by a number follows new
+//! pictures at most a few times a second, so that its rows do not jump.
 
 use std::sync::Arc;
 use std::time::Duration;

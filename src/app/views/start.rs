@@ -1,6 +1,6 @@
-//! Where somebody begins: experiments, scenes that fill the cluster and go again, the way in for clients, start files.
+//! The starting point: experiments, removable scenes that fill the cluster, how clients connect, and start files.
 //!
-//! A window opens here while the cluster is empty. Cards stand in a row where there is room, else below each other.
+//! A window opens here while the cluster is empty. Cards form a row if there is room, otherwise a column.
 
 mod lessons;
 

@@ -1,7 +1,7 @@
 //! A table of uniform rows of which only the visible ones are drawn: ten rows cost as much as ten thousand.
 //!
-//! Rows are painted, not laid out; each is one control with the row's text as its accessible name. The
-//! table keeps nothing but its scroll position; what is selected and how rows are sorted is the caller's.
+//! Rows are painted, not laid out; each is one control with the row's text as its accessible name. The table keeps nothing
+//! but its scroll position; the caller owns the selection and the sort order.
 
 use std::sync::Arc;
 

@@ -1,6 +1,6 @@
-//! What keys' colours mean: each key's name beside its hue, as many as have room, then how many more there are.
+//! The legend of key colours: each key's name beside its hue, as many as fit, then the number of the others.
 //!
-//! Every name is a button that has its records followed; the rest is a menu.
+//! Every name is a button that follows the key's records; the rest is a menu.
 
 use std::sync::Arc;
 

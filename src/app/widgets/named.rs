@@ -1,5 +1,4 @@
-//! Texts in which Kafka's names stand in backticks: those are drawn in the fixed-width font, and explained where they are
-//! terms.
+//! Text with Kafka's names in backticks. The names are drawn in the fixed-width font, and explained if they are terms.
 
 use egui::text::{LayoutJob, TextFormat};
 use egui::{Color32, FontId, Label, Response, Ui};

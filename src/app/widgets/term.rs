@@ -1,8 +1,7 @@
-//! Labels that explain the term they are: a quiet dot behind the word, and a card for whoever points at it, clicks it, or
-//! presses Enter on it.
+//! Labels that explain their term: a faint dot after the word, and a card that opens on hover, click or Enter.
 //!
-//! A label knows neither the picture nor what is selected, which the card takes its example from. So it only keeps what
-//! is asked for, and the shell draws the card at the end of the frame.
+//! A label knows neither the picture nor what is selected, which the card takes its example from. So it only records the
+//! request, and the shell draws the card at the end of the frame.
 
 use egui::{
     Align2, Color32, Context, CursorIcon, FontId, Id, Label, Rect, Response, RichText, Role, Sense,

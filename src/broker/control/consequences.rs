@@ -1,4 +1,4 @@
-//! What applied metadata asks for on this broker: topics, partitions and settings to bring in line with it.
+//! Brings this broker's topics, partitions and settings in line with the applied metadata.
 
 use std::collections::{BTreeMap, BTreeSet};
 

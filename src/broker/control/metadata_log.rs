@@ -1,7 +1,7 @@
 //! The metadata log, `__cluster_metadata-0`: one record batch per decision.
 //!
-//! A decision's records are one batch, so after a crash it happened as a whole or not at all. Nothing else
-//! writes this log. It is never older than its snapshots need (`metadata_snapshots`); no retention touches it.
+//! A decision's records are one batch, so after a crash it happened as a whole or not at all. Nothing else writes this log.
+//! It reaches back only as far as its snapshots need (`metadata_snapshots`); no retention touches it.
 
 use std::collections::BTreeSet;
 use std::path::Path;

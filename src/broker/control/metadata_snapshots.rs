@@ -1,4 +1,4 @@
-//! Snapshots beside the metadata log: which there are, and where the log begins because of them.
+//! Snapshots beside the metadata log: which ones exist, and the log start that follows from them.
 //!
 //! The two newest are kept, and the log begins at the end of the older one. So a damaged snapshot loses nothing: the
 //! one before it and the log rebuild the same image. A log that begins after 0 is useless without a sound snapshot at

@@ -1,5 +1,4 @@
-//! Who decides, and what is decided: the metadata quorum, its log and snapshots, the controller, and how this broker
-//! registers with it.
+//! The control plane: the metadata quorum, its log and snapshots, the controller, and how this broker registers with it.
 //!
 //! [`Control`] owns it. Reading order: `quorum_log` (the quorum and the metadata log), `controller` (decide, write,
 //! apply), `telling` (the events that applied metadata makes), `registration` (heartbeats), `forwarding` (requests that

@@ -1,12 +1,12 @@
 //! The quorum and its metadata log: does what the quorum asks for, and reports the log's state to it.
 //!
-//! Every call into the quorum goes through [`Broker::with_quorum`], which carries its actions out in order. What is
-//! committed and synced here is applied (`controller`); what is not is never in the image. A quorum state that
-//! cannot be written, or a leader that contradicts what was committed, ends this broker: it panics, which
-//! its driver takes for a crash, because going on could break a promise.
+//! Every call into the quorum goes through [`Broker::with_quorum`], which carries its actions out in order. Records that
+//! are committed and synced here are applied (`controller`); no others reach the image. A quorum state that cannot be
+//! written, or a leader that contradicts what was committed, ends this broker: it panics, which its driver treats as a
+//! crash, because continuing could break a promise.
 //!
-//! A lone broker ([`Control::is_lone`]) promises nothing to others: what it has written is committed, and a disk that
-//! refuses writes keeps it from deciding, not from serving.
+//! A lone broker ([`Control::is_lone`]) promises nothing to others: a record is committed once it is written. A disk that
+//! refuses writes stops its decisions, but it keeps serving.
 
 use std::collections::{BTreeSet, VecDeque};
 

@@ -1,8 +1,8 @@
 //! The snapshot file: an image as record batches, as Kafka keeps it (KIP-630).
 //!
-//! docs/storage.md shows the bytes. Each batch carries its own CRC-32C; that none is missing, twice or from another snapshot
-//! is seen by offsets that follow each other from 0, the leader epoch, and the control records at both ends. A file
-//! that is not whole is never believed in part.
+//! docs/storage.md shows the bytes. Each batch carries its own CRC-32C. Consecutive offsets from 0, the leader epoch, and
+//! the control records at both ends show that no batch is missing, duplicated or from another snapshot. No part of an
+//! incomplete file is used.
 
 use super::metadata_log::{MAX_DECISION_BYTES, MetadataLogError};
 use crate::ids::{LeaderEpoch, Offset};

@@ -1,5 +1,5 @@
-//! Snapshots of the metadata: made here when enough was committed, fetched where the controller's log begins too late,
-//! and taken over as a whole.
+//! Metadata snapshots. A broker writes one when enough was committed, fetches one if the controller's log starts too late,
+//! and installs it as a whole.
 //!
 //! A broker writes a snapshot of its image, syncs it beside everything else, and only then deletes the log before the
 //! previous one. A fetched snapshot is checked, written and synced before the log is emptied for it; a broker that dies

@@ -1,4 +1,4 @@
-//! What a coordinator shows of its groups. A group nothing happened to is the same allocation as before.
+//! What a coordinator shows of its groups. An unchanged group keeps its allocation.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
 //! The focused lanes: a cell per record, read from the log as it grows.
 //!
-//! A lane that moved on keeps the cells it had and reads only what is new, so watching the end of a busy
-//! partition costs what arrived since the last picture. Budgets bound a picture; a lane that ran into one is
-//! shown as far as it got and goes on with the next picture.
+//! A lane that moved on keeps the cells it had and reads only what is new, so watching the end of a busy partition costs
+//! what arrived since the last picture. Budgets limit a picture; a lane that hits one is shown as far as it got and
+//! continues in the next picture.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What a coordinator shows of its transactions. One that nothing happened to is the same allocation as before.
+//! What a coordinator shows of its transactions. An unchanged transaction keeps its allocation.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

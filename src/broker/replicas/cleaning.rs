@@ -1,8 +1,8 @@
-//! Which log is compacted next, and what comes of it.
+//! Chooses the next log to compact, and handles the result.
 //!
 //! The dirtiest log is first, one at a time, as in Apache Kafka. The run goes to the driver ([`Effect::Clean`]), because
-//! reading segments takes time, and comes back after each piece: then what it has ready takes its place in the log.
-//! A log that changes otherwise meanwhile takes nothing more of the run, and has its turn again.
+//! reading segments takes time, and comes back after each piece: its finished segments then replace the old ones. If the
+//! log changes in another way meanwhile, it discards the rest of the run and is queued again.
 
 use std::collections::{BTreeMap, BTreeSet};
 

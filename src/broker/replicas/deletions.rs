@@ -1,7 +1,7 @@
 //! Deletes the directories of deleted partitions, each only once its deletion is synced.
 //!
-//! A power loss takes back whatever the metadata log has not synced. A topic that comes back like that needs its
-//! records, so a lone broker keeps the directory until then. In a cluster nothing is applied before it is synced.
+//! A power loss undoes whatever the metadata log has not synced. A topic that comes back like that needs its records, so a
+//! lone broker keeps the directory until then. In a cluster nothing is applied before it is synced.
 
 use std::path::Path;
 

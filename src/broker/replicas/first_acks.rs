@@ -1,8 +1,8 @@
 //! The first produce that is acknowledged after a failure: it shows when producers could write again.
 //!
-//! A partition is awaited from the moment this broker takes over from a leader that is gone until it acknowledges a
-//! produce there. While none is awaited a produce costs one look at an empty map, whatever it carries. What is
-//! decided, written or answered does not depend on it.
+//! The broker watches a partition from the moment it takes over from a lost leader until it acknowledges a produce there.
+//! While it watches none, a produce of any size costs one lookup in an empty map. No decision, write or answer depends on
+//! this.
 
 use super::Replicas;
 use super::partition::{PartitionKey, Role};

@@ -1,11 +1,11 @@
-//! When what was written is synced, and who waits for it.
+//! Decides when writes are synced, and who waits for the sync.
 //!
 //! Durability `os`: once a second, on a roll and at a clean stop; nobody waits. `batch`: as soon as no other
 //! sync is under way, and produce answers and the high watermark wait (group commit). `memory`: never.
 //! A failed sync is final for the logs it covered: they take no more writes until they are opened again.
 //!
 //! The metadata log is synced beside the others. Only a lone broker takes records for a partition whose metadata is not
-//! synced yet, and that partition's log waits for it ([`UnsyncedMetadata`]): what is acknowledged must be found again.
+//! synced yet, and that partition's log waits for it ([`UnsyncedMetadata`]): acknowledged records must be found again.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,11 +1,11 @@
-//! Replicas whose copy of the records is not to be relied on: damaged below what was synced, or a sync failed.
+//! Unreliable replicas: their log is damaged below the synced offset, or a sync failed.
 //!
-//! The broker asks the controller to be counted out (AssignReplicasToDirs with the lost directory), and fetches
-//! nothing for the partition meanwhile. Once the metadata shows it out of ISR and ELR in a leader epoch that began
-//! since, with another leader, no leader counts what it fetched before. Then a damaged copy is set aside and fetched
-//! again as a whole; after a failed sync the log is cut to what was synced before, because a system may show pages as
-//! written that it has dropped, and the rest is fetched again. Where nobody else is in sync the controller lets it be:
-//! the copy leads on, answers CORRUPT_MESSAGE where it is damaged and serves the rest.
+//! The broker asks the controller to take the replica out of ISR and ELR (AssignReplicasToDirs with the lost directory),
+//! and fetches nothing for the partition meanwhile. It waits until the metadata shows that, with another leader and a
+//! leader epoch that began since: from then on no leader counts its earlier fetches. It then sets a damaged copy aside and
+//! fetches everything again. After a failed sync it truncates the log to what was synced and fetches the rest, because an
+//! operating system may show dropped pages as written. If no other replica is in sync, the controller changes nothing: the
+//! replica keeps leading, answers CORRUPT_MESSAGE for damaged offsets and serves the rest.
 
 use super::Replicas;
 use super::partition::{PartitionKey, Role, log_key};

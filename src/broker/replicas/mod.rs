@@ -1,7 +1,7 @@
 //! The partitions this broker hosts: their logs, who leads them, and how they are replicated.
 //!
-//! [`Replicas`] owns them. Its verbs change partitions and logs, and borrow the [`Node`]. They leave what concerns
-//! others in [`News`], which `Broker` passes on before its own verb is over.
+//! [`Replicas`] owns them. Its verbs change partitions and logs, and borrow the [`Node`]. They put results that concern
+//! other rooms in [`News`], which `Broker` passes on before its own verb is over.
 //!
 //! Reading order: `partition` (what is kept), `topics` (topics come, change and go), `roles` (leading and following),
 //! `replicated` (what followers fetch), `proposals` (changes of the in-sync replicas), `lost` (replicas that cannot be

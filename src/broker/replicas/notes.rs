@@ -1,4 +1,4 @@
-//! What a log notices, as events.
+//! Turns a log's findings into events.
 
 use super::Replicas;
 use super::partition::PartitionKey;

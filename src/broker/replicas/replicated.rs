@@ -1,6 +1,6 @@
 //! Takes in the leaders' answers to this broker's followers, and changes their logs accordingly.
 //!
-//! The checkpoint is lowered before a log is cut: no checkpoint may say that anything behind the cut is synced.
+//! The checkpoint is lowered before a log is cut: no checkpoint may say that anything after the cut is synced.
 
 use bytes::Bytes;
 

@@ -1,9 +1,8 @@
 //! Leading and following partitions: how the rules of `replica` reach logs, peers and clients.
 //!
-//! Committed metadata makes a partition's role ([`Replicas::align_partition`]). Whatever happens to a leader or a
-//! follower marks its partition as touched; before the verb is over each touched one is looked after: proposals of
-//! in-sync replicas, the next fetch, the next wakeup. A high watermark that moved wakes consumers and answers
-//! producers that wait for all in-sync replicas.
+//! Committed metadata sets a partition's role ([`Replicas::align_partition`]). Any change to a leader or a follower marks
+//! its partition as touched. Before the verb ends, the broker updates each touched partition's ISR proposals, next fetch
+//! and next wakeup. A high watermark that moved wakes consumers and answers producers that wait for all in-sync replicas.
 
 use std::collections::BTreeMap;
 

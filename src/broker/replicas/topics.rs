@@ -1,4 +1,4 @@
-//! What follows on this broker from metadata that `controller` applied: topics with their settings, and their logs.
+//! Updates this broker's topics, their settings and their logs from the metadata that `controller` applied.
 //!
 //! A partition whose directory cannot be created exists all the same, because the decision stands; it reports why it
 //! has no log.

@@ -1,4 +1,4 @@
-//! When which partition wants to be looked after.
+//! The next wakeup of each partition.
 
 use std::collections::{BTreeMap, BTreeSet};
 

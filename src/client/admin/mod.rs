@@ -1,9 +1,9 @@
-//! The admin: makes, changes, empties and deletes topics, reads their configuration, and has replicas moved and
-//! leaders elected.
+//! The admin client: creates, changes, empties and deletes topics, reads their configuration, and requests reassignments
+//! and leader elections.
 //!
-//! Every request ends in exactly one answer. Temporary errors are tried again until the patience is over;
-//! a request whose answer was lost is sent again, so creating what was created just before is reported as
-//! existing, as Kafka's own admin does.
+//! Every request ends in exactly one answer. The client retries temporary errors until its timeout. It also resends a
+//! request whose answer was lost, so a topic that the first attempt created is reported as existing, as in Kafka's own
+//! admin client.
 
 mod caller;
 mod placement;

@@ -1,4 +1,4 @@
-//! What the admin asks about where replicas are and who leads them, and how it reads the answers.
+//! The admin client's requests about replica placement and leaders, and how it reads the answers.
 
 use super::{AdminAnswer, Verdict};
 use crate::client::links::Answer;

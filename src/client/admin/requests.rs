@@ -1,4 +1,4 @@
-//! What the admin sends and what it makes of the answers.
+//! The admin client's requests, and how it reads the answers.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,8 @@
-//! The admin of transactions: aborts that of a `transactional.id`, and one that no coordinator knows any more.
+//! The admin client for transactions: aborts the transaction of a `transactional.id`, or one that no coordinator knows any
+//! more.
 //!
-//! One request is worked on at a time, in steps: what it is about is looked up first, so that nothing happens because
-//! of a wrong name. Every request ends in exactly one answer.
+//! It works on one request at a time, in steps. It looks up the target first, so that a wrong name changes nothing. Every
+//! request ends in exactly one answer.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,4 @@
-//! A piece of a partition's log as it was fetched: whole batches, still closed.
+//! A piece of a partition's log as it was fetched: whole batches, not yet decoded.
 
 use std::sync::Arc;
 

@@ -1,9 +1,9 @@
-//! The consumer: reads assigned partitions from an offset, a time or an end on. No groups.
+//! The consumer: reads assigned partitions starting at an offset, a time or either end. No groups.
 //!
-//! Each partition has at most one piece of records fetched and not yet taken, so a reader that is slow
-//! costs bounded memory. Pieces of a partition arrive in order and without gaps but those of the log.
-//! Records of open and aborted transactions are given out like any other, unless the isolation level is
-//! read_committed: then nothing aborted is shown, and nothing at or after the last stable offset is given out.
+//! Each partition has at most one piece of records fetched and not yet taken, so a reader that is slow costs bounded
+//! memory. Pieces of a partition arrive in order and without gaps but those of the log. Records of open and aborted
+//! transactions are returned like any other. With read_committed, the consumer returns nothing aborted, and nothing at or
+//! after the last stable offset.
 
 pub(crate) mod aborted;
 mod fetched;

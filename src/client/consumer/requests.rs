@@ -1,4 +1,4 @@
-//! What the consumer sends and what it makes of the answers: ListOffsets and Fetch.
+//! The consumer's requests, ListOffsets and Fetch, and how it reads the answers.
 
 use std::collections::BTreeMap;
 

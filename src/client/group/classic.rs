@@ -1,4 +1,4 @@
-//! The classic protocol: JoinGroup, SyncGroup, Heartbeat. Errors are taken as Kafka's own consumer takes them.
+//! The classic protocol: JoinGroup, SyncGroup, Heartbeat. It handles errors as Kafka's own consumer does.
 
 use std::collections::{BTreeMap, BTreeSet};
 

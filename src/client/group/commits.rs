@@ -1,4 +1,4 @@
-//! OffsetCommit: what is processed, or about to be, as the policy has it. One commit is under way at a time.
+//! OffsetCommit: commits offsets after or before processing, depending on the policy. One commit is in flight at a time.
 
 use std::collections::BTreeMap;
 

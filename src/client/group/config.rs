@@ -1,4 +1,4 @@
-//! How a member of a group is set up: Kafka's consumer configurations by other spellings, with Kafka's defaults.
+//! How a member of a group is set up: Kafka's consumer configurations spelled differently, with Kafka's defaults.
 
 use super::assignors::Assignor;
 use crate::client::{CallError, LinksConfig};

@@ -1,6 +1,7 @@
-//! KIP-848's protocol: one heartbeat that joins, tells what the member has, and brings what it is to have.
+//! The KIP-848 protocol: a single heartbeat joins the group, reports the member's partitions, and returns its assignment.
 //!
-//! An assignment is taken in steps: what went is given up, the new is taken, and the heartbeat says so at once.
+//! The member applies an assignment in steps: it revokes the removed partitions, takes the new ones, and reports that in a
+//! heartbeat at once.
 
 use std::collections::{BTreeMap, BTreeSet};
 

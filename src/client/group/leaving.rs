@@ -1,4 +1,4 @@
-//! The end of a membership, and when there is something to do until then.
+//! The end of a membership, and the member's wakeups until then.
 
 use super::coordinator::{Ask, Sent};
 use super::events::GroupEvent;

@@ -1,12 +1,12 @@
 //! The group consumer: a member of a consumer group that reads what the group gives it.
 //!
 //! Its membership runs by itself; the caller takes records with [`poll`](GroupConsumer::poll), says with
-//! [`processed`](GroupConsumer::processed) which are done, and reads events. A caller that holds records longer
-//! than `max.poll.interval.ms` is taken out of the group, and a rebalance waits for records that are being
-//! processed, both as in Kafka's own consumer. [`close`](GroupConsumer::close) leaves the group; a dropped member
-//! is a crashed one, found out by the coordinator when its session ends.
+//! [`processed`](GroupConsumer::processed) which are done, and reads events. A caller that holds records longer than
+//! `max.poll.interval.ms` is taken out of the group, and a rebalance waits for records that are being processed, both as in
+//! Kafka's own consumer. [`close`](GroupConsumer::close) leaves the group; a dropped member is a crashed one, which the
+//! coordinator notices when its session expires.
 //!
-//! Reading itself is the [`Consumer`]'s. Membership has a link of its own, because a JoinGroup waits for all members.
+//! The [`Consumer`] does the reading. Membership uses a separate link, because a JoinGroup waits for all members.
 
 mod assignors;
 mod classic;

@@ -1,4 +1,4 @@
-//! Where to go on reading: OffsetFetch for partitions that are new to the member.
+//! Where to resume reading: OffsetFetch for partitions that are new to the member.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The partitions a member owns: reading them, giving their records out, giving them up.
+//! The partitions a member owns: reading them, returning their records, revoking them.
 //!
 //! At most one piece of each partition's records is kept here, and none is fetched meanwhile, so a slow caller costs
 //! bounded memory.

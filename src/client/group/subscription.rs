@@ -1,5 +1,5 @@
 //! The bytes members of a classic group write for each other: `ConsumerProtocolSubscription` and
-//! `ConsumerProtocolAssignment`, each behind its version.
+//! `ConsumerProtocolAssignment`, each prefixed with its version.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What can be seen of a member.
+//! The visible state of a member.
 
 use super::GroupConsumer;
 use super::owned::Phase;

@@ -1,4 +1,4 @@
-//! Commands that abort transactions of others. Each has exactly one outcome.
+//! Commands that abort other producers' transactions. Each has exactly one outcome.
 
 use std::collections::BTreeMap;
 

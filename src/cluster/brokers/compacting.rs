@@ -1,4 +1,4 @@
-//! Has every running broker compact at once, and ends when all are done.
+//! Starts compaction at once on every running broker, and ends when all are done.
 //!
 //! Kafka has no request for it. A broker only does earlier what it would have done once enough of a log was dirty.
 

@@ -1,7 +1,7 @@
 //! All brokers of this cluster: starts and stops them, and takes their reports.
 //!
-//! It tells each broker where the others are and what the links between them let through. What brokers decide is up to
-//! them. `commands` does what the window or `klar ctl` asks for.
+//! It tells each broker where the others are and what the links between them let through. The brokers make their own
+//! decisions. `commands` does what the window or `klar ctl` asks for.
 
 mod commands;
 mod compacting;

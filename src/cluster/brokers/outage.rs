@@ -1,4 +1,4 @@
-//! Takes from all brokers' files what a power loss would take, on a separate thread while no broker runs.
+//! Removes from all brokers' files what a power loss would lose. It runs on a separate thread while no broker runs.
 //!
 //! Every file is cut to what was synced. A partition's loss is measured on its longest replica, before and after: what
 //! one replica lost and another kept is copied back when they start.

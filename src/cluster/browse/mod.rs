@@ -1,7 +1,7 @@
 //! Searches a topic's records with klar's own consumer, over the wire.
 //!
-//! The count is honest (records looked at, of how many there were), rows are bounded, and the search can be paused,
-//! continued or dropped at any record. Each step looks at one fetched piece, so the cluster's loop stays quick.
+//! It counts the records it has looked at and their total, rows are bounded, and the search can be paused, continued or
+//! dropped at any record. Each step looks at one fetched piece, so the cluster's loop stays quick.
 
 mod row;
 mod scan;

@@ -1,4 +1,4 @@
-//! Where a search stands in one partition, and which offsets it reads next.
+//! A search's position in one partition, and which offsets it reads next.
 //!
 //! A forward scan goes from its start to where the log ended when the search began; a live tail has no end. A backward
 //! scan goes in windows from the end to the log start, and reads each window forward.

@@ -1,4 +1,4 @@
-//! Finds out what a copy will do and what stands in its way, without writing anything.
+//! Finds out what a copy will do and what blocks it, without writing anything.
 
 use std::collections::BTreeSet;
 

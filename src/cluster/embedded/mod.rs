@@ -1,4 +1,4 @@
-//! A cluster as a test uses it: methods that say what they do, return once it is done, and name what went wrong.
+//! A cluster for tests. Its methods return once the work is done, and their errors name what went wrong.
 //!
 //! They give the same commands and read the same pictures as the window. `error` has what a failure shows, `records`
 //! writes and reads records.

@@ -1,4 +1,4 @@
-//! One producer that follows a plan: how many records are due, what they contain, how they fared.
+//! One producer that follows a plan: how many records are due, what they contain, their outcomes.
 
 use std::collections::VecDeque;
 

@@ -1,7 +1,7 @@
-//! What a producer does with transactions: the next record begins one, and its time or somebody's command ends it.
+//! What a producer does with transactions: the next record begins one, and a timer or a command ends it.
 //!
 //! A transaction that fails is aborted at once, as a loop around Kafka's own producer does, and the next record begins
-//! another one. Whoever asked for the end of a transaction hears what became of it.
+//! another one. A command that ends a transaction gets its outcome.
 
 use crate::client::{Delivery, Producer, TransactionEvent, TransactionPhase};
 use crate::cluster::concluded::Concluded;

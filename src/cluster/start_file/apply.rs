@@ -1,4 +1,4 @@
-//! Makes what a start file describes and a cluster lacks: first what the rest depends on.
+//! Creates what a start file describes and the cluster lacks, dependencies first.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Removes everything that a start file does not describe, or only what one made.
+//! Removes everything that a start file does not describe, or only what a start file created.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

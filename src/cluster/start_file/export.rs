@@ -1,4 +1,4 @@
-//! A running cluster as a start file: applied to an empty cluster, it gives the same.
+//! Exports a running cluster as a start file. Applying it to an empty cluster gives the same cluster.
 
 use std::collections::BTreeMap;
 use std::io::Write as _;

@@ -1,4 +1,4 @@
-//! Records of a start file on their way into the log: acknowledged by all in-sync replicas, each once, in their order.
+//! Writes a start file's records to the log: each once, in order, and acknowledged by all in-sync replicas.
 
 use std::collections::BTreeMap;
 

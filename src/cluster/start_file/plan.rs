@@ -1,6 +1,6 @@
-//! What a cluster lacks of a start file. Pure: a file and a picture come in, commands go out.
+//! Finds the parts of a start file that a cluster lacks. Pure: a file and a picture come in, commands go out.
 //!
-//! What exists is left alone, so applying a file twice changes nothing the second time.
+//! It leaves existing things alone, so applying a file twice changes nothing the second time.
 
 use std::collections::BTreeMap;
 

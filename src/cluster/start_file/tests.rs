@@ -1,4 +1,4 @@
-//! Start files as text: what is read, what is refused, what a cluster lacks of one, and that one written down reads back.
+//! Start files as text: what is read, what is refused, what a cluster lacks, and that an exported file reads back.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,8 +1,9 @@
 //! Writes the records of a file to a topic, with klar's own producer.
 //!
 //! The records of a partition keep the order they have in the file. With acks from all replicas each is written once
-//! (idempotence). A short file is read whole before anything is written; of a longer one, what comes before a wrong record
-//! is written, and the outcome says how to go on behind it. In a transaction, all of the file is committed or nothing.
+//! (idempotence). A short file is read completely before anything is written. In a longer one, the records before an
+//! invalid record are written, and the outcome says how to continue after it. In a transaction, either the whole file is
+//! committed or nothing.
 
 mod whole;
 

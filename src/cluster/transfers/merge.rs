@@ -1,7 +1,7 @@
-//! Joins the records of partitions into one row.
+//! Merges the records of several partitions into one sequence.
 //!
-//! The records of a partition stay in the order of their offsets. Of the partitions, the one whose next record has the
-//! earliest timestamp comes first, so records are in the order of time wherever each partition is.
+//! The records of a partition stay in the order of their offsets. The partition whose next record has the earliest
+//! timestamp comes first, so the result is in time order if each partition is.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};

@@ -1,7 +1,7 @@
 //! Transfers: records of a file written to a topic, and records of a topic written to a file.
 //!
-//! Each runs on its own thread (`way`) with its own client, in memory that does not grow with the file. It reports how far
-//! it is a few times a second, can be cancelled at any moment, and has one outcome.
+//! Each runs on its own thread (`way`) with its own client, in memory that does not grow with the file. It reports its
+//! progress a few times a second, can be cancelled at any moment, and has one outcome.
 
 mod export;
 mod import;

@@ -1,4 +1,4 @@
-//! Reads the records of a file on another thread, a few pieces ahead of whoever takes them.
+//! Reads the records of a file on another thread, a few pieces ahead of the caller.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Read as _};

@@ -1,4 +1,4 @@
-//! What became of the records of an import, by their place in the file.
+//! The outcome of each record of an import, by its position in the file.
 
 use std::collections::{BTreeMap, VecDeque};
 

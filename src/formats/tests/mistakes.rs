@@ -1,4 +1,4 @@
-//! What cannot be read, or not without a choice, and what klar says about it.
+//! Input that is unreadable or ambiguous, and klar's messages about it.
 
 use super::*;
 

@@ -1,7 +1,7 @@
-//! Who is to read what: the assignors a coordinator decides by (KIP-848).
+//! The coordinator's assignors (KIP-848).
 //!
-//! An assignor sees every member with the topics it subscribes to and what it was to read so far, and says what each
-//! is to read from now on. It knows nothing of who reads what at this moment: getting there is reconciliation's work.
+//! An assignor gets every member's subscribed topics and previous target assignment, and returns the new target assignment.
+//! It does not know the current owners: reconciliation moves the members to the target.
 
 mod range;
 mod uniform;

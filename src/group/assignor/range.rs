@@ -1,7 +1,7 @@
-//! The assignor `range`: of each topic neighbouring partitions for each member that subscribes to it.
+//! The assignor `range`: each member gets consecutive partitions of each topic it subscribes to.
 //!
-//! Members stand in a fixed order, static ones first by instance, so that one that starts again under another member
-//! id gets what it had. Racks are ignored.
+//! Members have a fixed order, static ones first by instance id, so a member that restarts under another member id gets the
+//! same partitions. Racks are ignored.
 
 use std::collections::BTreeMap;
 

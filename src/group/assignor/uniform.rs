@@ -1,8 +1,9 @@
-//! The assignor `uniform`: as many partitions for each member as for any other, with as few moves as that takes.
+//! The assignor `uniform`: the same number of partitions for every member, with as few moves as possible.
 //!
-//! Members keep what they had and still subscribe to; the rest goes to whoever has least; then single partitions move
-//! from who has most to who has least while that evens them out. Where all subscribe to the same topics nobody has
-//! more than one partition more than another. Where they do not, no single move would balance better. Racks are ignored.
+//! Members keep the partitions that they still subscribe to. The rest go to the member with the fewest. Then single
+//! partitions move from the member with the most to the one with the fewest while that improves the balance. With equal
+//! subscriptions, members differ by at most one partition. Otherwise no single move would improve the balance. Racks are
+//! ignored.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Committing, forgetting and who may.
+//! Committing offsets, their expiry, and who may commit.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! What klar's own producers and consumer groups felt of a fault: their counters before it and since.
+//! How a fault affected klar's own producers and consumer groups: their counters before it and since.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Which records are gone by a fault, and whether they may have been acknowledged.
+//! Which records a fault lost, and whether they may have been acknowledged.
 
 use std::collections::BTreeMap;
 

@@ -1,12 +1,12 @@
-//! Brokers come, beat, stop and go; each step brings the elections it implies.
+//! Broker registration, heartbeats, shutdown and removal, with the elections that each step implies.
 //!
-//! A registration is identified by its broker epoch: the offset of its record in the metadata log. An
-//! incarnation is one life of a broker; once another has registered under the same id, or the id was removed,
-//! the older one never registers again (E6). Whoever is fenced or stopping is in no ISR (E5).
+//! A registration is identified by its broker epoch: the offset of its record in the metadata log. An incarnation is one
+//! life of a broker; once another has registered under the same id, or the id was removed, the older one never registers
+//! again (E6). A broker that is fenced or stopping is in no ISR (E5).
 //!
-//! A new incarnation whose `previous_epoch` is not the registered one may have lost records (KIP-966): it leaves
-//! the ELR too. A broker says its previous epoch exactly when everything it ever acknowledged is still in its
-//! logs: after a clean stop, after a crash the page cache survived, or when each ack waited for a sync.
+//! A new incarnation whose `previous_epoch` is not the registered one may have lost records (KIP-966): it leaves the ELR
+//! too. A broker reports its previous epoch exactly when everything it ever acknowledged is still in its logs: after a
+//! clean stop, after a crash the page cache survived, or when each ack waited for a sync.
 
 use super::draft::{Live, draft_all};
 use super::liveness::Sessions;

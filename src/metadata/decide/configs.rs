@@ -1,7 +1,7 @@
 //! Changing the configurations of topics, brokers, groups and client metrics subscriptions.
 //!
 //! Two of them decide who may lead: with a changed min.insync.replicas an ELR may no longer be true, and with
-//! unclean.leader.election.enable a partition without a leader may get one. What follows is in the same records.
+//! unclean.leader.election.enable a partition without a leader may get one. The same records carry those consequences.
 
 use std::collections::BTreeMap;
 

@@ -1,11 +1,11 @@
 //! A partition being changed: who leads it after its replicas, its ISR or the brokers around it changed.
 //!
-//! Every decision that touches an existing partition goes through a [`Draft`]: put in what shall be different,
-//! take the [`PartitionChange`] that follows out. It completes reassignments, keeps the ELR (KIP-966), elects,
-//! and never elects outside ISR and ELR without saying so (E3).
+//! Every decision that touches an existing partition goes through a [`Draft`]: set the changes, then take out the resulting
+//! [`PartitionChange`]. It completes reassignments, keeps the ELR (KIP-966), elects, and never elects outside ISR and ELR
+//! without saying so (E3).
 //!
-//! A leader epoch begins when the leader changes, becomes nobody, or a replica leaves the partition or loses its
-//! records, so that what it fetched before is fenced. A changed ISR alone begins none.
+//! A leader epoch begins when the leader changes, the partition loses its leader, or a replica leaves the partition or
+//! loses its records, so that what it fetched before is fenced. A changed ISR alone begins none.
 
 use super::Facts;
 use crate::ids::BrokerId;

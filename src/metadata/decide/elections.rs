@@ -1,4 +1,4 @@
-//! Elections somebody or the clock asks for. Those a broker's coming and going brings are in `brokers`.
+//! Elections that a request or a timer starts. Those caused by brokers joining and leaving are in `brokers`.
 
 use std::collections::BTreeMap;
 

@@ -1,15 +1,15 @@
-//! Who is alive: the controller's memory of heartbeats.
+//! Broker liveness: the controller's record of heartbeats.
 //!
-//! Soft state of the active controller, made anew when it becomes active and dropped when it no longer is:
-//! what must survive a controller is in records. A new controller gives every registered broker one whole
-//! session timeout before it fences it, but a session is valid only once its broker has been heard, so a broker
-//! that restarts registers with a new controller at once.
+//! This is soft state. A controller creates it when it becomes active and drops it when it resigns; state that must survive
+//! is in records. A new controller gives every registered broker one whole session timeout before it fences it, but a
+//! session is valid only once its broker has been heard from, so a broker that restarts registers with a new controller at
+//! once.
 //!
 //! A broker whose connection is lost is given only a part of the session timeout to make another: a process that
 //! ends resets its connections, and then there is nothing to wait for (Apache Kafka waits the whole timeout).
 //!
-//! When the controller itself did not run for a while, all sessions get that while on top: its own pause must not
-//! look like everybody's death.
+//! When the controller itself did not run for a while, it extends all sessions by that time: its own pause must not look
+//! like everybody's death.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! A broker's copy of a partition is damaged, and another has the records.
 //!
-//! The broker goes out of ISR and ELR, and a leader epoch begins whoever leads: until it has fetched in that epoch
-//! its leader does not count it, so it may throw its copy away and fetch everything again.
+//! The broker leaves ISR and ELR, and a new leader epoch begins even if the leader stays. The leader does not count the
+//! broker until it has fetched in that epoch, so it may discard its copy and fetch everything again.
 
 use super::draft::{Draft, Election, Live, TopicRules};
 use super::{Facts, Refusal};

@@ -20,7 +20,7 @@
 //! | leader.imbalance.check.interval.seconds | [`rebalance_leaders`] | again at once if it was full |
 //! | Alter- and ListPartitionReassignments | [`reassign`] for each, [`reassignments`] | |
 //!
-//! Changes to existing partitions all go through `draft`, where the rules of elections stand.
+//! Changes to existing partitions all go through `draft`, which has the election rules.
 
 mod alter_partition;
 mod brokers;

@@ -1,9 +1,9 @@
 //! Where the replicas of new partitions go.
 //!
-//! As Kafka's placer does: leaders go round the live brokers in stripes, the replicas of one partition stand in
-//! different racks where there are enough, follower sets shift so that a dead broker's load spreads over all
-//! others, and fenced brokers get replicas only when live ones do not suffice. Where a topic begins is decided
-//! by its id instead of by chance, so partitions added later go on where the first ones ended.
+//! As Kafka's placer does: leaders go round the live brokers in stripes, the replicas of one partition are in different
+//! racks where there are enough, follower sets shift so that a dead broker's load spreads over all others, and fenced
+//! brokers get replicas only when live ones do not suffice. A topic's id, not chance, decides its first broker, so
+//! partitions added later continue where the first ones ended.
 //!
 //! Differs from Apache Kafka: a fenced broker is taken last even if its rack has no other.
 

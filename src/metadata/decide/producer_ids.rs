@@ -1,4 +1,4 @@
-//! Handing out producer ids, a block at a time so that not each one is written to the metadata log.
+//! Allocates producer ids in blocks, so the metadata log does not need a record for each id.
 
 use std::ops::Range;
 

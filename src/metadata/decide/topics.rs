@@ -1,4 +1,4 @@
-//! Making and deleting topics.
+//! Creating and deleting topics.
 
 use std::collections::{BTreeMap, BTreeSet};
 

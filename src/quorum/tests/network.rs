@@ -1,6 +1,6 @@
-//! Quorum members on a network and disks of their own, in virtual time, from one seed.
+//! Quorum members with a simulated network and disks, in virtual time, from one seed.
 //!
-//! A connection is as the brokers' is: requests of a lane wait for each other, a loss is told once, a hangup makes
+//! Connections behave like the brokers': requests of a lane wait for each other, a loss is reported once, a hangup makes
 //! late answers vanish. Messages of an open connection may also be swallowed, as by a peer that hangs.
 
 use std::collections::{BTreeMap, BTreeSet};

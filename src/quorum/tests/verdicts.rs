@@ -1,4 +1,4 @@
-//! Tables: which requests are refused and how, where logs part, and that no request makes a member panic.
+//! Tables: which requests are refused and how, where logs diverge, and that no request makes a member panic.
 
 use bytes::Bytes;
 use rand::rngs::SmallRng;

@@ -1,8 +1,8 @@
-//! What a request or an answer between two brokers goes through: its wire, and the gate that slow motion, pause and
-//! a frozen replication hold it back at.
+//! The path of a request or an answer between two brokers: its wire, and the gate where slow motion, pause and frozen
+//! replication hold it back.
 //!
-//! Guarantees that what waits at the gate is reported once when it begins to and once when it ends to, whatever
-//! ends it, and that it waits in the cluster's time. Of the bytes it knows which request they are and no more.
+//! Guarantees that a wait at the gate is reported once when it begins and once when it ends, for any reason, and that it
+//! runs on the cluster's time. It reads only which request the bytes are.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;

@@ -1,5 +1,5 @@
-//! Frees old pictures on a thread of their own: those of ten thousand topics are millions of pieces of memory, and the
-//! window would stand still for as long as that takes.
+//! Frees old pictures on a separate thread. A picture of ten thousand topics has millions of allocations, and freeing them
+//! would freeze the window.
 
 use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, sync_channel};

@@ -5,8 +5,8 @@
 //! ```
 //!
 //! A line is a part, such as a topic at some moment, or a picture that names its parts by their numbers: parts that
-//! pictures share are written once and shared again when they are read. A part comes before the first picture that has
-//! it. Reading trusts nothing: not the order, not the numbers, not the size. What comes before the first damage is shown.
+//! pictures share are written once and shared again when they are read. A part comes before the first picture that has it.
+//! Reading trusts nothing: not the order, not the numbers, not the size. A damaged file is shown up to the first damage.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fs::File;

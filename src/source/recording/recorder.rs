@@ -1,4 +1,4 @@
-//! Keeps the pictures that a window sees: few while little happens, all of them around what does.
+//! Keeps the pictures that a window sees: a few while little happens, and all of them around an event.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

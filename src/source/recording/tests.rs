@@ -1,4 +1,4 @@
-//! What is kept of made-up pictures, and that each comes back as it was.
+//! Which made-up pictures are kept, and that each comes back unchanged.
 
 use super::*;
 use crate::ids::{BrokerId, PartitionIndex, TopicId};

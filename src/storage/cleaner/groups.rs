@@ -1,4 +1,4 @@
-//! Which segments become one: neighbours that together are no larger than one segment may be.
+//! Chooses the segments to merge: neighbours that together fit the size limit of one segment.
 
 use std::ops::Range;
 

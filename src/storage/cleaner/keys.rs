@@ -1,7 +1,7 @@
 //! Where each key was written last, within a fixed amount of memory.
 //!
-//! Keys count by a hash of 128 bits that nobody can foresee: two keys with the same one would cost one of them its
-//! value. A place takes 24 bytes, however long the key is.
+//! Keys are compared by an unpredictable 128-bit hash: a collision would cost one of the two keys its value. An entry takes
+//! 24 bytes, however long the key is.
 
 use siphasher::sip128::SipHasher13;
 

@@ -1,4 +1,4 @@
-//! The segment that a run writes: what stays of several, and fillers where whole batches went.
+//! The segment that a run writes: the retained records of several segments, and fillers for removed batches.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -1,8 +1,8 @@
 //! One run of the cleaner over a log: two walks over its sealed segments, a piece at a time.
 //!
-//! The first walk notes where each key of the dirty part was written last. The second one copies what stays of all
-//! segments into new ones, and hands each over when it is whole. What does not fit the map of keys is left for the next
-//! run. Nothing here changes the log: whoever owns it puts the new segments in place (`swap`).
+//! The first walk notes where each key of the dirty part was written last. The second one copies the retained records of
+//! all segments into new ones, and hands each over when it is whole. Keys that do not fit the map are left for the next
+//! run. Nothing here changes the log: its owner puts the new segments in place (`swap`).
 
 use std::collections::VecDeque;
 use std::ops::Range;

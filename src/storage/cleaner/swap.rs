@@ -1,7 +1,7 @@
 //! A log's side of its cleaning: what may be cleaned, and how new segments take the place of old ones.
 //!
-//! A swap is a few renames. Whatever else changes segments meanwhile (a cut, retention, a moved log start) ends the run:
-//! what it still brings is not taken. Readers that hold bytes of an old file keep them.
+//! A swap is a few renames. Any other change to the segments meanwhile (a truncation, retention, a moved log start) ends
+//! the run, and its remaining output is discarded. Readers that hold bytes of an old file keep them.
 
 use std::ops::Range;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Buffers that reads from files go through again and again.
+//! Reusable buffers for reads from files.
 //!
 //! A fresh megabyte costs more in page faults than the read into it. A buffer comes back when the last
 //! slice of its bytes is dropped, whichever thread drops it; a channel carries it, so nothing is locked.

@@ -1,9 +1,9 @@
 //! Which bytes of the operating system's files a power loss would take.
 //!
-//! [`WatchedDisk`] passes everything on to [`RealDisk`] and notes in an [`Unsynced`] where each file's bytes stop
-//! being synced. [`Unsynced::lose`] then does to the files what a power loss does at its worst to files that only grow:
-//! everything behind the last sync is gone. Names survive, also those no sync of their directory has covered, and so
-//! does what a file was shortened to; the simulator's disk loses those, too.
+//! [`WatchedDisk`] passes everything on to [`RealDisk`] and notes in an [`Unsynced`] where each file's bytes stop being
+//! synced. [`Unsynced::lose`] then does to the files what a power loss does at its worst to files that only grow:
+//! everything after the last sync is gone. Names survive, also those no sync of their directory has covered, and so does
+//! what a file was shortened to; the simulator's disk loses those, too.
 
 use std::cell::RefCell;
 use std::collections::HashMap;

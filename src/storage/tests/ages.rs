@@ -1,4 +1,4 @@
-//! How old records count as: by their own times where headers are wrong, and by the disk's where they have none.
+//! The age of records: from their timestamps if headers are wrong, and from the file's time if they have none.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! Compaction: whoever reads a log finds the newest record of each key, before, after and in the middle of it, and after
-//! a kill or a power loss at any moment.
+//! Compaction: a reader finds the newest record of each key before, during and after a run, and after a kill or a power
+//! loss at any moment.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! A full disk: what is there is read, deleting makes room, and nothing waits for a sync.
+//! A full disk: existing records can be read, deleting makes room, and nothing waits for a sync.
 
 use std::io::ErrorKind;
 

@@ -1,4 +1,4 @@
-//! A log against the simplest thing that could be one: a vector of batches.
+//! Compares a log with the simplest model of one: a vector of batches.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! What storage tests share: batches to append, and a log on a disk of their own.
+//! What storage tests share: batches to append, and a log on a separate disk.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Offsets by time where headers say too much, and where the latest records are deleted or not readable yet.
+//! Offsets by time where headers overstate the max timestamp, and where the latest records are deleted or not readable yet.
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! What a process has of the system: signals, ports, open files, and its terminal.
+//! A process's system resources: signals, ports, open files, and its terminal.
 
 use std::io::{self, IsTerminal as _};
 use std::process::Command;

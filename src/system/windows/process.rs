@@ -1,4 +1,4 @@
-//! What a process has of the system: signals, ports, open files, and its console.
+//! A process's system resources: signals, ports, open files, and its console.
 
 use std::io::{self, IsTerminal as _};
 use std::os::windows::io::{AsRawHandle as _, AsRawSocket as _};

@@ -1,4 +1,4 @@
-//! Who may use what this user makes: the user, the system and administrators.
+//! Who may access the objects that this user creates: the user, the system and administrators.
 
 use std::io;
 use std::ptr::null_mut;

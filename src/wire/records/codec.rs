@@ -1,6 +1,6 @@
 //! The five ways records are compressed: names, numbers, packing, and unpacking as a stream.
 //!
-//! Unpacking holds a decoder's window and nothing else; whoever reads decides when it is enough.
+//! Unpacking holds a decoder's window and nothing else; the caller decides when to stop.
 
 use std::fmt;
 use std::io::{self, Read, Write};

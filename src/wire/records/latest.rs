@@ -1,8 +1,8 @@
-//! How late the latest record of a batch is.
+//! The max timestamp of a batch's records.
 //!
-//! The header says it, but producers write headers, and some write them wrong: retention would delete records that are
-//! young, and a look for a time would pass them by. As in Apache Kafka the records decide, and a leader corrects the
-//! header before it appends the batch. No key and no value is read for it.
+//! The header has it, but some producers write it wrong: retention would then delete recent records, and a search by time
+//! would miss them. As in Apache Kafka the records decide, and a leader corrects the header before it appends the batch. No
+//! key and no value is read for it.
 
 use bytes::{Bytes, BytesMut};
 

@@ -1,6 +1,6 @@
 //! Gives a batch another codec, as a leader does for topics whose `compression.type` is not `producer`.
 //!
-//! The records stay the bytes they are uncompressed; codec, length and CRC change.
+//! The uncompressed bytes of the records stay the same; codec, length and CRC change.
 
 use std::io::Read;
 

@@ -1,4 +1,4 @@
-//! Snappy as Kafka clients write it: raw (librdkafka, Go) or in xerial frames (Java), told apart by the first bytes.
+//! Snappy as Kafka clients write it: raw (librdkafka, Go) or in xerial frames (Java), distinguished by the first bytes.
 //!
 //! A frame is unpacked chunk by chunk. A chunk's declared size is believed only as far as snappy could
 //! possibly have packed it. A raw block cannot be unpacked in parts, so one that expands wildly is refused.

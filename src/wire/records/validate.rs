@@ -1,9 +1,9 @@
 //! What a broker checks before it appends a client's batch, and what it writes into one.
 //!
 //! Every batch costs its header, a CRC-32C and a walk over its records, which finds wrong lengths, counts and offset
-//! deltas, missing keys, and how late the latest record is: producers write that into the header, some of them wrong.
-//! Compressed records are unpacked for it, up to a limit per request. Beyond that they stay closed where the topic
-//! needs no keys: their header is believed, and what is wrong behind it is found by its readers, who check too.
+//! deltas, missing keys, and the max timestamp, which some producers write wrong in the header. Compressed records are
+//! unpacked for it, up to a limit per request. Beyond the limit they stay compressed if the topic needs no keys: the broker
+//! trusts their header, and readers find any errors inside, because they check too.
 
 use thiserror::Error;
 

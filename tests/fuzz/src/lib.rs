@@ -1,4 +1,4 @@
-//! What the fuzz targets share: the list of messages, and the heap they are held to.
+//! What the fuzz targets share: the list of messages, and their heap limit.
 //!
 //! An input of `requests`, `responses` and `tree` is one byte that picks the API, one that picks the
 //! version, and a body. Each target must neither panic nor hold more than the decoder's budget.

@@ -1,5 +1,4 @@
-//! The dialog that writes the records of a file to a topic. It shows what becomes of the file's beginning before anything
-//! is sent.
+//! The dialog that writes the records of a file to a topic. It previews the first records before anything is sent.
 
 mod columns;
 mod reading;

@@ -1,4 +1,4 @@
-//! How a file is read: what klar found out, each of it to be changed.
+//! The settings for reading a file. klar detects them, and the user can change each one.
 
 use egui::{ComboBox, Role, Ui, WidgetInfo};
 

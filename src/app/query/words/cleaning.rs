@@ -1,4 +1,4 @@
-//! Words about topics that keep the newest record of every key.
+//! Terms about compacted topics.
 
 use super::{Here, Word};
 use crate::app::format;

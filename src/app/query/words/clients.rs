@@ -1,4 +1,4 @@
-//! Words about clients that write and read.
+//! Terms about producers and consumers.
 
 use super::{Here, Word};
 use crate::app::format;

@@ -1,4 +1,4 @@
-//! Words about brokers, and about who decides.
+//! Terms about brokers and the controller.
 
 use super::{Here, Word};
 use crate::app::format;

@@ -1,4 +1,4 @@
-//! Words about consumer groups.
+//! Terms about consumer groups.
 
 use super::Word;
 use crate::app::format;

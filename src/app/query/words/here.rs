@@ -1,4 +1,4 @@
-//! What examples are taken from: the picture, and what of it is looked at. Where nothing is, what tells most.
+//! The source of examples: the picture and the selection. Without a selection, it picks the most instructive item.
 
 use crate::app::format;
 use crate::app::query::groups::member_names;

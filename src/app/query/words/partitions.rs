@@ -1,4 +1,4 @@
-//! Words about topics, partitions and their replicas.
+//! Terms about topics, partitions and their replicas.
 
 use std::sync::Arc;
 

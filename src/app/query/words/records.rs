@@ -1,4 +1,4 @@
-//! Words about records, and about the log they lie in.
+//! Terms about records and logs.
 
 use super::{Here, Word};
 use crate::app::format;

@@ -1,4 +1,4 @@
-//! Words about transactions.
+//! Terms about transactions.
 
 use super::records::in_sight;
 use super::{Here, Word};

@@ -1,5 +1,5 @@
-//! The connection doctor: for each client where it dialed, what Metadata told it, whether it arrived there, and what
-//! that means.
+//! The connection doctor: for each client where it dialed, what Metadata returned, whether it arrived there, and what that
+//! means.
 
 use std::time::Duration;
 

@@ -1,6 +1,7 @@
-//! Who writes: klar's own producers by their names and every other client, left of the brokers.
+//! The producers, left of the brokers: klar's own by name, and every other client.
 //!
-//! Shown where brokers stand in one column and the cards keep enough room; the Clients view has all of them always.
+//! They are shown when the brokers form one column and the cards keep enough room; the Clients view always lists all of
+//! them.
 
 use std::collections::{BTreeMap, BTreeSet};
 

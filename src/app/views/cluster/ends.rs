@@ -1,4 +1,4 @@
-//! What stands beside the brokers' cards, a box each, with wires to the leaders it talks to.
+//! The clients beside the brokers' cards: a box each, with wires to the leaders it talks to.
 //!
 //! A wire meets a card at the rows of the partitions it is about, as long as they are few, else at the card's side. The
 //! requests of its connections fly along it.

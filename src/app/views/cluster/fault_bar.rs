@@ -1,4 +1,4 @@
-//! A fault in time: who led when as a bar, and its steps below with their times.
+//! A fault over time: a bar of who led when, and below it the steps with their times.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! The card below the picture: what the newest fault did, in plain sentences, until somebody dismisses it.
 //!
-//! It takes room from the picture only as long as the picture keeps its detail. Where it cannot have that, the headline
-//! stands there alone, and the rest covers a part of the picture once it is asked for.
+//! It takes room from the picture only while the picture keeps its detail. Otherwise it shows only the headline, and the
+//! rest covers part of the picture when the user expands it.
 
 use std::sync::Arc;
 

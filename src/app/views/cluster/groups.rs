@@ -1,5 +1,5 @@
-//! Who reads: consumer groups, and klar's consumers that belong to none, right of the brokers, joined to the leaders of
-//! the partitions they own.
+//! The readers, right of the brokers: consumer groups, and klar's consumers without a group. Wires join them to the leaders
+//! of the partitions they own.
 
 use std::collections::{BTreeMap, BTreeSet};
 

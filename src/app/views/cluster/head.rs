@@ -1,4 +1,4 @@
-//! The head of a broker's card: what it is to the cluster, its state in words, and the one button.
+//! The head of a broker's card: its role in the cluster, its state in words, and the one button.
 
 use egui::{
     Align, CornerRadius, Layout as Place, Rect, Role, Sense, Stroke, StrokeKind, Ui, UiBuilder,

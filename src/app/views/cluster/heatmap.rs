@@ -1,8 +1,8 @@
-//! A card with more replicas than have room for bars: a tile each, by topic. Shape and colour are the replica's role;
-//! of those that are well the brightness is what the log takes on disk, compared with the largest in sight.
+//! A card with too many replicas for bars: one tile each, by topic. Shape and colour show the replica's role. The
+//! brightness of a healthy replica shows its size on disk, relative to the largest in view.
 //!
-//! Disk, because it is what brokers run out of, and a replica is moved for it: which logs are large, and on which
-//! broker they lie, is what one looks at thousands of partitions for. That a replica lags is its role.
+//! Size matters because brokers run out of disk, and replicas are moved for that reason. With thousands of partitions,
+//! users look for the large logs and their brokers. Lag shows in the role.
 
 use egui::{
     EventFilter, Key, Modifiers, Rect, Response, Role, Sense, Ui, Vec2, WidgetInfo, pos2, vec2,

@@ -1,7 +1,7 @@
 //! One replica as shapes: its badge, its records as cells or a bar. Plain data for `lane_paint`.
 //!
-//! Guarantees: role and commitment can be told without colour. A cell is drawn only for a record the replica
-//! provably has; what it holds beyond that is a band.
+//! Guarantees: role and commit state are recognizable without colour. A cell is drawn only for a record the replica
+//! provably has; any further records are a band.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Where the brokers' cards stand, and in which detail their replicas are drawn. Plain geometry, no egui calls.
+//! Where the brokers' cards go, and in how much detail their replicas are drawn. Plain geometry, no egui calls.
 
 use egui::{Rect, Vec2, pos2, vec2};
 

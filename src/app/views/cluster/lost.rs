@@ -1,7 +1,8 @@
 //! Records that are gone, in the lanes of the cluster's picture: a red gap with their offsets until the card of their
 //! fault is dismissed.
 //!
-//! It stands right of the records while nothing else was written there, then left of them: what is older is left.
+//! The gap is right of the records until something else is written there, then left of them, because older is always on the
+//! left.
 
 use egui::{Align2, Rect, Role, Sense, Ui, WidgetInfo, pos2, vec2};
 

@@ -1,5 +1,5 @@
 //! What an experiment points at: a ring around a broker's card or a group's box, or around a partition's row on its
-//! leader's card with a line to what is true of it now.
+//! leader's card with a line to its current state.
 
 use std::collections::BTreeMap;
 

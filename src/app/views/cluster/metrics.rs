@@ -1,5 +1,5 @@
-//! The metrics that react as one strip above the picture: each with what it was and what it is. Where the picture needs
-//! the room, one line of those that say something.
+//! The reacting metrics as one strip above the picture, each with its earlier and its current value. If the picture needs
+//! the room, the strip shrinks to one line with the notable ones.
 
 use egui::{Color32, Role, Sense, Ui, WidgetInfo, vec2};
 

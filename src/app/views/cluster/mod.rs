@@ -1,7 +1,7 @@
 //! The cluster as one picture: its brokers, the replicas each holds, and the links between them.
 //!
-//! Guarantees: everything drawn is in the picture; what a frame costs depends on what fits the screen. Detail follows
-//! room: lanes of records, then bars, then a heatmap, the same on every card.
+//! Guarantees: everything drawn is in the picture; a frame's cost depends on what fits the screen. The level of detail
+//! depends on the room: lanes of records, then bars, then a heatmap, the same on every card.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Which replicas each broker's card lists, and what is said of one.
+//! Which replicas each broker's card lists, and the text for each.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! Where each replica's tile of the heatmap stands on a card: every topic in a block of its own where that fits, all
-//! in one run otherwise. Plain geometry, no egui calls.
+//! Where each replica's heatmap tile goes on a card: one block per topic if that fits, otherwise all in one run. Plain
+//! geometry, no egui calls.
 
 use egui::{Pos2, Rect, Vec2, pos2, vec2};
 

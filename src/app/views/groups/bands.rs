@@ -1,5 +1,5 @@
-//! Who owned each partition when: a band per partition, from left to right as on the timeline, hatched where nobody
-//! did. Marks where the group rebalanced. A band is as exact as the window looked: about a second.
+//! Who owned each partition when: a band per partition, from left to right as on the timeline, hatched where nobody did.
+//! Marks show where the group rebalanced. A band is as exact as the window's sampling: about a second.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,6 +1,6 @@
-//! The list of consumer groups: what kind, in which state, who reads, how far behind, and where that goes.
+//! The list of consumer groups: type, state, members, lag and its trend.
 //!
-//! Rows are ordered anew when [`OrderedFor`] says so; the numbers in the visible rows are always the newest picture's.
+//! Rows are re-sorted when [`OrderedFor`] says so; the numbers in the visible rows are always the newest picture's.
 
 use std::cmp::Reverse;
 use std::sync::Arc;

@@ -1,6 +1,6 @@
-//! Members × partitions: a cell where a member owns a partition, with how far it is. Many partitions become bars.
+//! Members × partitions: a cell where a member owns a partition, with its progress. Many partitions become bars.
 //!
-//! Names of members and partitions stay in sight while the rest scrolls. Only what is visible is drawn.
+//! Names of members and partitions stay in view while the rest scrolls. Only visible cells are drawn.
 
 use std::ops::Range;
 

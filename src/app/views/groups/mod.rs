@@ -1,7 +1,7 @@
-//! Groups: the list of all consumer groups, and one group's page with who reads what, how far each reader is, and
-//! when it rebalanced.
+//! Groups: the list of all consumer groups, and one group's page with who reads what, each reader's progress, and when it
+//! rebalanced.
 //!
-//! Guarantees: what a frame costs depends on what is visible, not on how many groups or partitions there are.
+//! Guarantees: a frame's cost depends on what is visible, not on how many groups or partitions there are.
 
 use egui::Ui;
 

@@ -1,5 +1,5 @@
-//! The Offsets tab: every partition with what is committed, how far that is behind in offsets, in records that are still
-//! there to be received and in seconds, and who reads it.
+//! The Offsets tab: each partition's committed offset, its owner, and its lag in offsets, in records that can still be
+//! read, and in seconds.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What the Timeline view can be narrowed to: kinds of events as chips, and one thing that they are about.
+//! The Timeline view's filters: kinds of events as chips, and one subject.
 
 use std::collections::BTreeSet;
 

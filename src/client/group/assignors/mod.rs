@@ -1,6 +1,6 @@
-//! Who reads what: Kafka's assignors of the classic protocol, each computing what Kafka's class computes.
+//! Kafka's assignors of the classic protocol. Each computes the same result as Kafka's class.
 //!
-//! The group's leader runs the one that the coordinator chose of those all members have. Racks are not looked at
+//! The group's leader runs the one that the coordinator chose from those that all members support. Racks are ignored
 //! (KIP-881).
 
 mod range;

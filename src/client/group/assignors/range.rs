@@ -1,4 +1,5 @@
-//! `range`: of each topic every member gets a stretch, the first ones one partition more (Kafka's `RangeAssignor`).
+//! `range`: every member gets a range of each topic, and the first members get one partition more (Kafka's
+//! `RangeAssignor`).
 
 use std::collections::BTreeMap;
 

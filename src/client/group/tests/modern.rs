@@ -1,5 +1,5 @@
-//! The scripted coordinator's half that speaks KIP-848: it shares partitions out itself and hands one over only
-//! when its former owner has said that it gave it up.
+//! The scripted coordinator's half that speaks KIP-848: it assigns partitions itself, and hands one over only after its
+//! former owner has confirmed the revocation.
 
 use std::collections::{BTreeMap, BTreeSet};
 

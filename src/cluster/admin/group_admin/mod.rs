@@ -1,9 +1,9 @@
-//! A client that changes what consumer groups have committed, as a state machine: OffsetCommit as nobody's member,
+//! A client that changes what consumer groups have committed, as a state machine: OffsetCommit without membership,
 //! OffsetDelete, DeleteGroups, each at the group's coordinator.
 //!
-//! One change at a time, each over a separate connection: FindCoordinator on any broker, then the change where that
-//! said. A coordinator that moved or is still loading is looked for again until the patience is over.
-//! Knows neither sockets nor clocks. Versions are fixed to what every broker since Kafka 2.4 speaks.
+//! It makes one change at a time, each over a separate connection: FindCoordinator on any broker, then the change at the
+//! coordinator. If the coordinator moved or is still loading, it looks again until its timeout. It knows neither sockets
+//! nor clocks. Versions are fixed to what every broker since Kafka 2.4 speaks.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,4 @@
-//! An import in one transaction: who reads committed records sees all of the file or nothing.
+//! An import in one transaction: a `read_committed` consumer sees all of the file or nothing.
 
 use super::{Import, Over, counted, name_of};
 use crate::client::{CallError, TransactionEvent, TransactionPhase};

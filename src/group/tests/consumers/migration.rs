@@ -1,4 +1,4 @@
-//! Both protocols in one group: it goes over with its members in it, and back.
+//! Both protocols in one group: upgrade and downgrade with live members.
 
 use super::*;
 use crate::group::classic::read_subscription;

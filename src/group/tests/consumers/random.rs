@@ -1,6 +1,6 @@
 //! Seeded lives of a group: consumers come, go, lose answers, take their time and vanish, topics grow, coordinators are
-//! replaced. After every step no partition has two readers (C3), epochs of members only grow (C4), and what is written
-//! is what is; after the last everybody arrives.
+//! replaced. After every step no partition has two readers (C3), epochs of members only grow (C4), and the stored state
+//! equals the live state; after the last step every member reaches its target.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! What is written is all there is; and groups that become of the other kind.
+//! The stored records hold the whole state; and groups that change their type.
 
 use super::*;
 use crate::wire::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};

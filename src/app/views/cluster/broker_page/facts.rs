@@ -1,4 +1,4 @@
-//! What a broker is: to the cluster, by itself, and the other brokers it has links to.
+//! A broker's facts: its role in the cluster, its addresses and logs, and its links to other brokers.
 
 use egui::{Align, Layout as Place, RichText, Role, Ui, WidgetInfo, vec2};
 

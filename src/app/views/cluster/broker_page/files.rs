@@ -1,4 +1,4 @@
-//! The files a broker that does not run left on disk: each directory with its files, as they were read after its end.
+//! The files that a broker left on disk: each directory with its files, as read after the broker ended.
 
 use egui::Ui;
 

@@ -1,5 +1,5 @@
-//! A broker's page: what it is to the others and by itself, and behind tabs the replicas it holds, its settings and
-//! its connections. Of one that does not run what is left of it on disk, file by file.
+//! A broker's page: its facts, and tabs for its replicas, settings and connections. For a broker that is not running, it
+//! lists the files left on disk.
 
 use egui::{Align, Layout as Place, Ui};
 

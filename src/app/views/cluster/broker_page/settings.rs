@@ -1,4 +1,4 @@
-//! A broker's settings by Kafka's names: what holds, and whether somebody set it.
+//! A broker's settings by Kafka's names: the effective value, and whether it was set explicitly.
 
 use egui::Ui;
 

@@ -1,4 +1,4 @@
-//! All members read the same topics: everybody keeps what it has up to its share, the rest goes round.
+//! All members read the same topics: each keeps its partitions up to its share, and the rest is assigned round-robin.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
