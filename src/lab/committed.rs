@@ -129,10 +129,12 @@ impl<'a> Check<'a> {
     /// T3: the records and the offsets of a transaction count together.
     fn transformed(&mut self) {
         let history = self.history;
-        if !self.one_era || history.groups.unclean {
+        let transactions = &history.transactions;
+        let mut source = transactions.source.iter();
+        let was_cut = source.any(|topic| transactions.elected_uncleanly.contains(topic));
+        if !self.one_era || history.groups.unclean || was_cut {
             return;
         }
-        let transactions = &history.transactions;
         let committed = transactions.all.iter().filter(|told| match told.committed {
             Some(committed) => committed,
             None => told.values.iter().any(|value| self.shown.contains(value)),

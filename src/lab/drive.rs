@@ -147,6 +147,8 @@ impl World {
 
     /// Where bits turned over the last copy may have lost some: elected uncleanly it keeps no promise.
     fn on_unclean_election(&mut self, topic: &str) {
+        let elected = &mut self.history.transactions.elected_uncleanly;
+        elected.insert(topic.to_owned());
         let mut rotten = self.across.rotten.iter();
         if !rotten.any(|(_, (name, _))| name == topic) {
             return;

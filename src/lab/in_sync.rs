@@ -83,7 +83,10 @@ impl Sight {
 
     /// Who is in sync, as somebody knows it; nobody may be, while nobody leads.
     fn learn(&mut self, partition_epoch: i32, leader_epoch: LeaderEpoch, isr: &[BrokerId]) {
-        if Some(partition_epoch) > self.partition_epoch {
+        if self
+            .partition_epoch
+            .is_none_or(|known| partition_epoch > known)
+        {
             self.partition_epoch = Some(partition_epoch);
             self.leader_epoch = leader_epoch;
             self.isr = isr.to_vec();

@@ -248,7 +248,7 @@ impl Reader {
             ));
         }
         if self.committed_only {
-            self.check_committed(&name, &records, books);
+            self.check_committed(fetched, &records, books);
         }
         books.tally.count("polls checked");
         books.tally.add("records read", records.len() as u64);
@@ -268,13 +268,22 @@ impl Reader {
 
 impl Reader {
     /// T1: nothing is given out before its producer asked for the commit.
-    fn check_committed(&mut self, name: &str, records: &[(Offset, u64)], books: &mut Books<'_>) {
+    fn check_committed(
+        &mut self,
+        fetched: &Fetched,
+        records: &[(Offset, u64)],
+        books: &mut Books<'_>,
+    ) {
         books.tally.count("polls of committed records");
-        let history = &books.history;
-        let open = |value| history.transactions.is_uncommitted(value, history.era);
+        let (history, topic, partition) = (&books.history, &fetched.topic, fetched.partition);
+        let open = |value| {
+            history
+                .transactions
+                .is_uncommitted(topic, value, history.era)
+        };
         if let Some((offset, value)) = records.iter().find(|(_, value)| open(*value)) {
             self.early.push(format!(
-                "T1: {value:x} at offset {offset} of {name} was read, and its transaction did not commit"
+                "T1: {value:x} at offset {offset} of {topic}-{partition} was read, and its transaction did not commit"
             ));
         }
     }

@@ -39,19 +39,25 @@ pub struct TransactionHistory {
     made: BTreeSet<u64>,
     /// The producer that was the last to begin with each id.
     newest: BTreeMap<u32, u32>,
+    /// Ids and their producers whose InitProducerId is not answered yet. It may arrive after that of a later producer.
+    starting: BTreeSet<(u32, u32)>,
     /// Groups that transform everything in the first topic.
     pub groups: BTreeSet<u32>,
     /// The name of that topic. It is the first of the schedule, and another one may be created before it.
     pub source: Option<String>,
     /// `__transaction_state` may have lost records to an election that was allowed to.
     pub unclean: bool,
+    /// Topics that had an unclean election. If it lost an abort marker, the producer's next commit marker ends the aborted
+    /// records, too; and a reader beyond the new log end starts again.
+    pub elected_uncleanly: BTreeSet<String>,
 }
 
 impl TransactionHistory {
     /// A producer begins a transaction; its place in [`TransactionHistory::all`].
     pub fn begin(&mut self, (id, producer): (u32, u32), era: u32, open_until: Time) -> usize {
-        // One that began later with the same id may end it at any moment.
-        let ended = self.newest.get(&id) != Some(&producer);
+        // A producer with the same id may end it at any moment, if that one began later or is still starting.
+        let mut starting = self.starting.range((id, 0)..=(id, u32::MAX));
+        let ended = self.newest.get(&id) != Some(&producer) || starting.next().is_some();
         self.all.push(Told {
             id,
             era,
@@ -69,9 +75,15 @@ impl TransactionHistory {
     /// A producer begins with this id, which ends what others left open.
     pub fn fence(&mut self, id: u32, producer: u32) {
         self.newest.insert(id, producer);
+        self.starting.insert((id, producer));
         for told in self.all.iter_mut().filter(|told| told.id == id) {
             told.ended = true;
         }
+    }
+
+    /// A producer's InitProducerId was answered.
+    pub fn ready(&mut self, id: u32, producer: u32) {
+        self.starting.remove(&(id, producer));
     }
 
     /// A value is handed over in a transaction, for another one that a group read.
@@ -101,8 +113,11 @@ impl TransactionHistory {
         self.of.get(&value).copied()
     }
 
-    /// Whether a value was written in a transaction that cannot have committed.
-    pub fn is_uncommitted(&self, value: u64, era: u32) -> bool {
+    /// Whether a value of a topic was written in a transaction that cannot have committed.
+    pub fn is_uncommitted(&self, topic: &str, value: u64, era: u32) -> bool {
+        if self.elected_uncleanly.contains(topic) {
+            return false;
+        }
         let told = self.of(value).map(|transaction| &self.all[transaction]);
         // What a power loss took may have been what aborted it.
         told.is_some_and(|told| told.era == era && !told.may_have_committed())

@@ -47,6 +47,9 @@ pub(super) struct Transactor {
     /// What the transaction under way has read, and as whom.
     taken: Vec<Taken>,
     reads_as: Option<GroupMetadata>,
+    /// Its member lost partitions during the transaction. Unlike Kafka's consumer, it rejoins and fetches offsets without a
+    /// poll, so it may hold positions from before the transaction's commit.
+    lost_positions: bool,
     /// When another process takes its place.
     again: Option<Time>,
     /// What no record of the lab looks like.
@@ -114,6 +117,7 @@ impl Transactor {
             pending: BTreeMap::new(),
             taken: Vec::new(),
             reads_as: None,
+            lost_positions: false,
             again: None,
             damage: Vec::new(),
             early: Vec::new(),
@@ -192,10 +196,13 @@ impl Transactor {
             any = true;
             self.take_event(event, books);
         }
-        if let Some(member) = &mut self.process.member
-            && transforming::watch(member, books, &mut any)
-        {
-            self.end_process(books.now.plus_ms(AGAIN_MS));
+        if let Some(member) = &mut self.process.member {
+            let reported = transforming::watch(member, books);
+            any |= reported.anything;
+            self.lost_positions |= reported.lost_partitions && !self.taken.is_empty();
+            if reported.over {
+                self.end_process(books.now.plus_ms(AGAIN_MS));
+            }
         }
         any | match self.stage {
             _ if self.again.is_some() => false,
@@ -361,7 +368,10 @@ impl Transactor {
         };
         books.tally.count(counted);
         match event {
-            TransactionEvent::Ready => self.rest(books.now),
+            TransactionEvent::Ready => {
+                books.history.transactions.ready(self.plan.id, self.number);
+                self.rest(books.now);
+            }
             TransactionEvent::Committed => self.concluded(Some(true), books),
             TransactionEvent::Aborted => self.concluded(Some(false), books),
             TransactionEvent::Failed(_) => {
@@ -400,6 +410,9 @@ impl Transactor {
             }
         }
         self.rest(books.now);
+        if self.lost_positions {
+            self.end_process(books.now.plus_ms(AGAIN_MS));
+        }
     }
 
     fn rest(&mut self, now: Time) {

@@ -82,18 +82,30 @@ pub(super) fn member(
     member.with_isolation(Isolation::ReadCommitted)
 }
 
-/// Takes what a member reports; whether it is out of its group for good.
-pub(super) fn watch(member: &mut GroupConsumer, books: &mut Books<'_>, any: &mut bool) -> bool {
-    let mut over = false;
+/// What a member reported.
+#[derive(Debug, Default)]
+pub(super) struct Reported {
+    pub anything: bool,
+    pub lost_partitions: bool,
+    /// It is out of its group for good.
+    pub over: bool,
+}
+
+/// Takes a member's events.
+pub(super) fn watch(member: &mut GroupConsumer, books: &mut Books<'_>) -> Reported {
+    let mut reported = Reported::default();
     while let Some(event) = member.poll_event() {
-        *any = true;
+        reported.anything = true;
         match event {
-            GroupEvent::Failed { .. } | GroupEvent::Closed => over = true,
-            GroupEvent::Lost { .. } => books.tally.count("transformer lost partitions"),
+            GroupEvent::Failed { .. } | GroupEvent::Closed => reported.over = true,
+            GroupEvent::Lost { .. } => {
+                books.tally.count("transformer lost partitions");
+                reported.lost_partitions = true;
+            }
             _ => {}
         }
     }
-    over
+    reported
 }
 
 /// Takes the next records of a member.
@@ -108,7 +120,7 @@ pub(super) fn read(member: &mut GroupConsumer, books: &mut Books<'_>) -> Read {
                 let what = format!("{name} at {offset}: not what was written");
                 return read.damage.push(what);
             };
-            if transactions.is_uncommitted(value, era) {
+            if transactions.is_uncommitted(&fetched.topic, value, era) {
                 read.early.push(format!(
                     "T1: {value:x} at offset {offset} of {name} was transformed, and its transaction did not commit"
                 ));
