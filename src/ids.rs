@@ -12,7 +12,6 @@ use std::ops::{Add, AddAssign, Sub};
 use base64::Engine as _;
 use serde::{Deserialize, Serialize};
 
-pub use iso::civil_date;
 pub use librdkafka::partition_by_librdkafka;
 pub use murmur2::{murmur2, partition_for_key};
 

@@ -124,7 +124,7 @@ fn beyond(dead: &ReplicaSnapshot, next: &ReplicaSnapshot) -> i64 {
     let last = dead.epochs.last().map(|(epoch, _)| *epoch);
     // The next leader's log goes its own way where an epoch begins that the dead one never saw.
     let mut own = next.epochs.iter();
-    let own = own.find(|(epoch, _)| Some(*epoch) > last);
+    let own = own.find(|(epoch, _)| last.is_none_or(|last| *epoch > last));
     let shared = own.map_or(next.log_end, |(_, start)| *start);
     (dead.log_end - shared).max(0)
 }

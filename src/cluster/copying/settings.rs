@@ -241,7 +241,9 @@ fn carried(
     }
     let factor = forecast.replication_factor;
     let min_isr = number(&wanted, MIN_ISR).or(number(defaults, MIN_ISR));
-    if min_isr > Some(factor.into()) && !plan.settings.contains_key(MIN_ISR) {
+    if min_isr.is_some_and(|min_isr| min_isr > factor.into())
+        && !plan.settings.contains_key(MIN_ISR)
+    {
         wanted.insert(MIN_ISR.into(), factor.to_string());
         forecast.warnings.push(format!(
             "{MIN_ISR} is lowered to {factor}, the number of replicas."
