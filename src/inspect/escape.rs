@@ -1,10 +1,14 @@
 //! Text that people and programs chose, such as names, keys and client ids, on its way to where some characters act.
 //!
 //! One function per destination: [`one_line`] for a name or value in a line of a terminal or the window,
-//! [`plain_text`] for whole lines, [`plain_json`] for JSON on a terminal, [`shell_word`] for a command that is pasted.
+//! [`plain_text`] for whole lines, [`plain_json`] for JSON on a terminal, [`shell_word`] for a command that is pasted,
+//! [`file_name_part`] for the name of a file.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
+
+/// Characters of a text that go into a file's name. File systems take 255 bytes, and a topic's name alone may have 249.
+const FILE_NAME_PART_CHARS: usize = 200;
 
 /// Whether a character would vanish, move the cursor or others about, or break the layout.
 pub fn is_hidden(c: char) -> bool {
@@ -40,6 +44,14 @@ pub fn plain_json(json: &str) -> Cow<'_, str> {
             let _ = write!(shown, "\\u{unit:04x}");
         }
     })
+}
+
+/// The text as a part of a file's name on any system: it names no other folder, drive or stream. Characters that Kafka
+/// does not allow in a topic's name become `_`.
+pub fn file_name_part(text: &str) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
+    let chars = text.chars().take(FILE_NAME_PART_CHARS);
+    chars.map(|c| if is_plain(c) { c } else { '_' }).collect()
 }
 
 /// The text as one word of a command line that is pasted: of PowerShell on Windows, of a POSIX shell elsewhere.
@@ -174,6 +186,17 @@ mod tests {
             prop_assert_eq!(serde_json::from_str::<String>(&plain).unwrap(), text);
         }
 
+        #[test]
+        fn a_file_with_a_text_in_its_name_is_made_in_its_folder(text in text(), times in 1..40usize) {
+            let folder = tempfile::tempdir().unwrap();
+            let part = file_name_part(&format!("/../{text}").repeat(times));
+            let name = format!("klar-{part}-2026-11-21-221705.jsonl");
+            std::fs::write(folder.path().join(&name), "").unwrap();
+            let made = std::fs::read_dir(folder.path()).unwrap().next().unwrap().unwrap();
+            prop_assert_eq!(made.file_name(), name.as_str());
+            prop_assert!(!name.contains(is_hidden) && !name.contains(['\\', ':']), "{name:?}");
+        }
+
         #[cfg_attr(windows, ignore = "it has no sh")]
         #[test]
         fn a_shell_takes_a_word_for_the_very_text(text in text()) {
@@ -183,6 +206,12 @@ mod tests {
             prop_assert!(!word.contains(acts), "a terminal acts on {word:?}");
             prop_assert_eq!(said_by_a_shell(&word), text.into_bytes(), "{}", word);
         }
+    }
+
+    #[test]
+    fn a_topics_name_stays_as_it_is_in_a_file_name() {
+        assert_eq!(file_name_part("shop.orders_v2-eu"), "shop.orders_v2-eu");
+        assert_eq!(file_name_part("../a b\\c:d"), ".._a_b_c_d");
     }
 
     #[test]

@@ -36,7 +36,7 @@ pub use contents::*;
 #[doc(hidden)]
 pub use copying::*;
 pub use doctor::*;
-pub use escape::{is_hidden, one_line, plain_json, plain_text, shell_word};
+pub use escape::{file_name_part, is_hidden, one_line, plain_json, plain_text, shell_word};
 pub use event::*;
 pub use event_filter::*;
 pub use event_lines::*;

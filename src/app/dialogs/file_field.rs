@@ -8,6 +8,7 @@ use egui::{Key, Ui};
 use crate::app::desktop::pick_file::PickFile;
 use crate::app::{format, widgets};
 use crate::ids::Time;
+use crate::inspect::file_name_part;
 
 /// Points the button beside the path takes.
 const CHOOSE: f32 = 96.0;
@@ -129,7 +130,7 @@ pub fn named_by(now: Time, what: &str, extension: &str) -> PathBuf {
         .filter(|c| *c != ':')
         .collect();
     let seconds = moment.split('.').next().unwrap_or(&moment);
-    let name = format!("klar-{what}-{seconds}.{extension}");
+    let name = format!("klar-{}-{seconds}.{extension}", file_name_part(what));
     home().unwrap_or_default().join(name)
 }
 
