@@ -623,6 +623,7 @@ fn offsets_are_not_moved_back_under_members() {
                 offsets: Vec::new(),
             },
             until: Time::from_ms(20_000),
+            moved: Vec::new(),
         }),
         ..Default::default()
     };
@@ -631,4 +632,37 @@ fn offsets_are_not_moved_back_under_members() {
     state.see(Time(1), &with(vec![member("c1", &["orders"], &[])]));
     state.see(Time(2), &with(Vec::new()));
     assert_eq!(state.undo, None, "nor once the member has left again");
+}
+
+#[test]
+fn offsets_are_not_moved_back_over_a_later_commit() {
+    let at = |committed: i64| {
+        let mut billing = group("billing", Vec::new());
+        billing.offsets = vec![GroupOffset {
+            topic: "orders".into(),
+            partition: PartitionIndex(0),
+            committed: Offset(committed),
+            leader_epoch: LeaderEpoch::NONE,
+            metadata: String::new(),
+            at: Time(0),
+        }];
+        ClusterSnapshot {
+            groups: vec![std::sync::Arc::new(billing)],
+            ..ClusterSnapshot::default()
+        }
+    };
+    let place = ("orders".to_owned(), PartitionIndex(0));
+    let row = ResetRow::new(place, Some(Offset(40)), Offset(0), Offset(90)).to(&ResetTo::Earliest);
+    let undo = klar::app::state::Undo {
+        what: "Moved".into(),
+        command: klar::app::forms::reset::take_back("billing", std::slice::from_ref(&row)),
+        until: Time::from_ms(20_000),
+        moved: vec![row],
+    };
+    assert!(
+        undo.still_holds(&at(40)),
+        "the picture is older than the reset"
+    );
+    assert!(undo.still_holds(&at(0)));
+    assert!(!undo.still_holds(&at(7)));
 }

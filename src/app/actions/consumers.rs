@@ -25,6 +25,7 @@ pub fn perform(scene: &mut Scene<'_>, consumer: &ConsumerSnapshot, act: Act) {
             what: format!("Consumer {id} {ends}; undo starts another"),
             command: again,
             until: scene.wall.plus_ms(undo::CONSUMER_MS),
+            moved: Vec::new(),
         });
     }
 }

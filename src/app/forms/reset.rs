@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::sent::Sent;
 use crate::app::query::groups::partitions;
 use crate::app::query::time::parse_time;
+use crate::app::query::undo::{Moved, RESET_MS, Undo};
 use crate::ids::{Offset, Time};
 use crate::inspect::{ClusterSnapshot, Command, GroupSnapshot, Place, ResetRow, ResetTo};
 
@@ -39,8 +40,8 @@ pub struct ResetForm {
     pub asked: Option<(i64, Vec<Place>, Sent)>,
     /// What starts klar's own members again that were stopped from here.
     pub stopped: Vec<Command>,
-    /// The command that moves the offsets, and the one that moves them back.
-    pub sent: Option<(Sent, Option<Command>)>,
+    /// The command that moves the offsets, with the group and the rows until its undo is offered.
+    pub sent: Option<(Sent, Option<Moved>)>,
 }
 
 impl ResetForm {
@@ -114,16 +115,21 @@ impl ResetForm {
     }
 
     /// Takes the outcomes from the picture; the way back once offsets were moved.
-    pub fn see(&mut self, picture: &ClusterSnapshot) -> Option<(String, Command)> {
+    pub fn see(&mut self, now: Time, picture: &ClusterSnapshot) -> Option<Undo> {
         if let Some((.., sent)) = &mut self.asked {
             sent.see(picture);
         }
-        let (sent, back) = self.sent.as_mut()?;
+        let (sent, moved) = self.sent.as_mut()?;
         sent.see(picture);
-        match &sent.result {
-            Some(Ok(done)) => Some((done.sentence.clone(), back.take()?)),
-            _ => None,
-        }
+        let done = sent.result.as_ref()?.as_ref().ok()?;
+        let (group, mut rows) = moved.take()?;
+        rows.retain(ResetRow::moves);
+        (!rows.is_empty()).then(|| Undo {
+            what: done.sentence.clone(),
+            command: take_back(&group, &rows),
+            until: now.plus_ms(RESET_MS),
+            moved: rows,
+        })
     }
 }
 

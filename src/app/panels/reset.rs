@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use egui::{ComboBox, Frame, Label, Panel, RichText, Role, ScrollArea, Ui, WidgetInfo, vec2};
 
-use crate::app::forms::reset::{How, ResetForm, apply, take_back};
+use crate::app::forms::reset::{How, ResetForm, apply};
 use crate::app::forms::sent::Sent;
 use crate::app::query::consumers::{start, stoppable};
 use crate::app::query::groups::member_names;
@@ -70,7 +70,7 @@ fn panel(ui: &mut Ui, scene: &mut Scene<'_>, form: &mut ResetForm, group: &Arc<G
     // What is chosen now has not been sent: the outcome is about something else.
     let changed =
         (&before.how, &before.topic, &before.left_out) != (&form.how, &form.topic, &form.left_out);
-    let ended = |(sent, _): &(Sent, Option<Command>)| !sent.is_waiting();
+    let ended = |(sent, _): &(Sent, _)| !sent.is_waiting();
     if changed && form.sent.as_ref().is_some_and(ended) {
         form.sent = None;
     }
@@ -377,8 +377,8 @@ fn buttons(
         let button = widgets::primary_button_if(ui, can, &words);
         if button.clicked() {
             let id = scene.send_quietly(apply(&group.group, rows));
-            let back = take_back(&group.group, rows);
-            form.sent = id.map(|id| (Sent::new(id), Some(back)));
+            let moved = (group.group.clone(), rows.to_vec());
+            form.sent = id.map(|id| (Sent::new(id), Some(moved)));
         }
         // `klar ctl` would reset the group of that name on klar's own cluster.
         if !scene.is_remote() && widgets::button(ui, "Copy as command").clicked() {

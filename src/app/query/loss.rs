@@ -5,9 +5,10 @@
 use super::moves::target;
 use super::replicas::brokers;
 use super::reported::{self, UNKNOWN, or_unknown};
+use super::undo::Moved;
 use crate::app::format;
 use crate::ids::{BrokerId, Offset, PartitionIndex};
-use crate::inspect::{ClusterSnapshot, Command, ConsumerPlan, Fact, PartitionSnapshot};
+use crate::inspect::{ClusterSnapshot, Command, ConsumerPlan, Fact, PartitionSnapshot, ResetRow};
 
 /// A setting whose name contains one of these decides which records are kept.
 const DELETING: [&str; 6] = [
@@ -291,22 +292,28 @@ fn reset(
     }
 }
 
-/// The command that restores the offsets which a reset overwrites.
-pub fn undo_reset(picture: &ClusterSnapshot, command: &Command) -> Option<Command> {
+/// The offsets that a reset overwrites, if it can be undone: each of them was committed before.
+pub fn overwritten(picture: &ClusterSnapshot, command: &Command) -> Option<Moved> {
     let Command::CommitOffsets { group, offsets } = command else {
         return None;
     };
-    let before = |(topic, index, _): &(String, PartitionIndex, Offset)| {
-        Some((
-            topic.clone(),
-            *index,
-            committed(picture, group, topic, *index)?,
-        ))
+    let row = |(topic, index, offset): &(String, PartitionIndex, Offset)| {
+        let before = committed(picture, group, topic, *index)?;
+        let row = ResetRow::new(
+            (topic.clone(), *index),
+            Some(before),
+            Offset::NONE,
+            Offset::NONE,
+        );
+        Some(ResetRow {
+            becomes: Some(*offset),
+            ..row
+        })
     };
-    Some(Command::CommitOffsets {
-        group: group.clone(),
-        offsets: offsets.iter().map(before).collect::<Option<_>>()?,
-    })
+    Some((
+        group.clone(),
+        offsets.iter().map(row).collect::<Option<_>>()?,
+    ))
 }
 
 /// A member in an application's group consumes records in its place.

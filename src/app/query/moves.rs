@@ -437,6 +437,7 @@ impl Watched {
                 brokers: self.before.clone(),
             },
             until: now.plus_ms(MOVE_MS),
+            moved: Vec::new(),
         }
     }
 }

@@ -58,12 +58,12 @@ impl Scene<'_> {
         }
         self.state.dialog_sent = None;
         for command in self.state.held.clone() {
-            let undo = loss::undo_reset(self.picture, &command);
+            let moved = loss::overwritten(self.picture, &command);
             let Some(id) = self.source.0.send(command) else {
                 return self.notices.queue_is_full();
             };
-            if undo.is_some() {
-                self.state.reset.sent = Some((Sent::new(id), undo));
+            if moved.is_some() {
+                self.state.reset.sent = Some((Sent::new(id), moved));
             }
             if let Some(earlier) = self.state.dialog_sent.replace(Sent::new(id)) {
                 self.notices.expect(earlier.id, Say::Failures);

@@ -281,13 +281,7 @@ impl UiState {
     pub fn see(&mut self, now: Time, picture: &ClusterSnapshot) {
         let undo = self.undo.take().filter(|undo| now < undo.until);
         self.undo = moves::see(&mut self.moves, now, picture).or(undo);
-        if let Some((what, command)) = self.reset.see(picture) {
-            self.undo = Some(Undo {
-                what,
-                command,
-                until: now.plus_ms(undo::RESET_MS),
-            });
-        }
+        self.undo = self.reset.see(now, picture).or(self.undo.take());
         self.undo = self.undo.take().filter(|undo| undo.still_holds(picture));
         let sent = [
             &mut self.produce_sent,
@@ -323,6 +317,7 @@ impl UiState {
             what: format!("{} filled in", scene.name),
             command: scene.remove(),
             until: now.plus_ms(undo::SCENE_MS),
+            moved: Vec::new(),
         });
         self.scene_sent = None;
         if undo.is_some() {

@@ -177,6 +177,7 @@ fn waits_for(name: &str, command: Command) {
     let fixture = unlocked();
     let mut window = open(&fixture, "timeline");
     window.state_mut().state_mut().undo = Some(Undo {
+        moved: Vec::new(),
         what: "it".into(),
         command: command.clone(),
         until: Time::from_ms(NOW_MS + 1),
