@@ -76,7 +76,7 @@ clients: build-packages
 # ARGS=fixed is the written sequences alone: nothing in it is left to chance.
 compare: build-packages
 	@.ci/packages default-jre-headless=java maven=mvn
-	KLAR_COMPARE=$(or $(MINUTES),3) cargo test --locked --no-default-features --test compare -- $(ARGS)
+	KLAR_COMPARE=$(or $(MINUTES),3) cargo test --locked --test compare -- $(ARGS)
 
 failover: build-packages
 	KLAR_FAILOVER_SECONDS=$(or $(SECONDS),600) cargo test --release --locked --no-default-features --test clients \

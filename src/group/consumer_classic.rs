@@ -311,9 +311,7 @@ impl ConsumerGroup {
 fn understand(offer: &Offer) -> Result<ConsumerProtocolSubscription, Refusal> {
     let first = offer.protocols.first();
     let said = first.and_then(|(_, metadata)| read_subscription(metadata));
-    said.ok_or(Refusal::InvalidRequest(
-        "The subscription of the member cannot be read.",
-    ))
+    said.ok_or(Refusal::InconsistentProtocol)
 }
 
 /// Who the member is and what it subscribes to, now that it has said so.

@@ -349,6 +349,7 @@ pub fn sequence(seed: u64) -> Sequence {
         };
         keep_one_batch_per_partition(&mut request.body);
         fence_no_coordinator(&mut request.body);
+        leave_kafka_usable(&mut request.body);
         steps.push(Step {
             client: ["a", "b"].choose(&mut dice).expect("two").to_string(),
             act: Act::Ask(request),
@@ -378,6 +379,23 @@ fn fence_no_coordinator(body: &mut Value) {
     let markers = body.get_mut("markers").and_then(Value::as_array_mut);
     for marker in markers.into_iter().flatten() {
         marker["producer_epoch"] = json!(0);
+    }
+}
+
+/// A marker that names a partition twice stays unanswered in Apache Kafka, and a JoinGroup that names a protocol twice leaves
+/// a group that never ends its rebalance (`docs/differences.md`). Later requests would find both.
+fn leave_kafka_usable(body: &mut Value) {
+    let markers = body.get_mut("markers").and_then(Value::as_array_mut);
+    for marker in markers.into_iter().flatten() {
+        keep_first_of_each_name(marker.get_mut("topics"));
+    }
+    keep_first_of_each_name(body.get_mut("protocols"));
+}
+
+fn keep_first_of_each_name(list: Option<&mut Value>) {
+    let mut names = BTreeSet::new();
+    if let Some(list) = list.and_then(Value::as_array_mut) {
+        list.retain(|item| names.insert(item["name"].to_string()));
     }
 }
 

@@ -184,7 +184,13 @@ fn refused(
         indexes.any(|index| error(&topic.name, *index).is_some())
     });
     let answered = || {
-        results(topics, |topic, index| {
+        // Only this answer of Kafka has each partition once, and no topic without partitions.
+        let merged = partitions_of(topics).into_iter();
+        let merged = merged.map(|(name, indexes)| AddPartitionsToTxnTopic {
+            name,
+            partitions: indexes.into_iter().collect(),
+        });
+        results(&merged.collect::<Vec<_>>(), |topic, index| {
             let error = error(topic, index);
             error.unwrap_or(ErrorCode::OperationNotAttempted).code()
         })

@@ -113,9 +113,9 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     match transaction {
         Ok(None) => broker.produce(asked, sent, &Joined::default()),
         Ok(Some(who)) => broker.produce_in_transaction(asked, sent, who),
-        Err(error) => {
+        Err(refused) => {
             let acks = sent.request.acks;
-            let response = sent.refused(asked, error);
+            let response = sent.refused(asked, &refused);
             broker.finish_produce(asked, acks, &response)
         }
     }
@@ -123,8 +123,8 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
 
 impl Sent {
     /// The answer to a request that is refused as a whole.
-    fn refused(self, asked: &Asked, error: ErrorCode) -> ProduceResponse {
-        let refuse = |one: PartitionProduceData| Refused::from(error).response(asked, one.index);
+    fn refused(self, asked: &Asked, refused: &Refused) -> ProduceResponse {
+        let refuse = |one: PartitionProduceData| refused.clone().response(asked, one.index);
         let topics = self.request.topic_data.into_iter();
         let topics = topics.map(|topic| TopicProduceResponse {
             name: topic.name,

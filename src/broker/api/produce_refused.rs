@@ -11,7 +11,7 @@ use crate::wire::messages::produce::{BatchIndexAndErrorMessage, PartitionProduce
 use crate::wire::records::{RecordFault, Refusal};
 
 /// A batch that is not appended.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Refused {
     pub error: ErrorCode,
     pub why: Option<String>,

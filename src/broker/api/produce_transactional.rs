@@ -34,7 +34,7 @@ pub(super) fn transaction_of(
     broker: &Broker,
     request: &ProduceRequest,
     version: i16,
-) -> Result<Option<Transactional>, ErrorCode> {
+) -> Result<Option<Transactional>, Refused> {
     let mut found: Option<(ProducerId, ProducerEpoch)> = None;
     let topics = request.topic_data.iter();
     for (topic, partition) in topics.flat_map(|t| t.partition_data.iter().map(move |p| (t, p))) {
@@ -43,7 +43,7 @@ pub(super) fn transaction_of(
         };
         // Only a transactional id could allow it.
         if request.transactional_id.is_none() {
-            return Err(ErrorCode::TransactionalIdAuthorizationFailed);
+            return Err(ErrorCode::TransactionalIdAuthorizationFailed.into());
         }
         // A partition that does not exist gets its own error, whoever writes to it.
         let id = broker.produced_topic(version, topic);
@@ -52,7 +52,8 @@ pub(super) fn transaction_of(
         }
         let producer = (header.producer_id, header.producer_epoch);
         if header.has_producer() && *found.get_or_insert(producer) != producer {
-            return Err(ErrorCode::InvalidProducerIdMapping);
+            let why = "Transactional batches of one request have different producer ids or epochs.";
+            return Err(Refused::because(ErrorCode::InvalidProducerIdMapping, why));
         }
     }
     let id = request.transactional_id.as_ref();
