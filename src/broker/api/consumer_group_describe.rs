@@ -48,9 +48,11 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
                 ..DescribedGroup::default()
             },
         };
-        group.authorized_operations = match request.include_authorized_operations {
-            true if group.error_code == ErrorCode::None.code() => GROUP_OPERATIONS,
-            _ => OPERATIONS_NOT_ASKED,
+        let found = group.error_code == ErrorCode::None.code();
+        group.authorized_operations = if found && request.include_authorized_operations {
+            GROUP_OPERATIONS
+        } else {
+            OPERATIONS_NOT_ASKED
         };
         group.group_id = group_id;
         response.groups.push(group);

@@ -42,9 +42,10 @@ impl Layout {
         let count = columns.max(1) as f32;
         let rest = |member: f32| (width - member) / count - gap;
         let bars = columns > measure::CELLS_MOST;
-        let member = match rest(measure::MEMBER) >= measure::CELL_LEAST {
-            true if !bars => measure::MEMBER,
-            _ => measure::MEMBER_LEAST,
+        let member = if !bars && rest(measure::MEMBER) >= measure::CELL_LEAST {
+            measure::MEMBER
+        } else {
+            measure::MEMBER_LEAST
         };
         if bars {
             Layout {
