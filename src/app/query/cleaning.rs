@@ -1,9 +1,14 @@
-//! Compacted partitions in words and numbers: how much of one is dirty, what the cleaner may not touch yet and why, and
-//! what it did last.
+//! Compacted partitions in words and numbers: how much of one is dirty, which records will go, what the cleaner may
+//! not touch yet and why, and what it did last.
 
+use std::collections::HashSet;
+
+use super::isolation::{Kept, is_record};
 use crate::app::format;
 use crate::ids::{Offset, Time};
-use crate::inspect::{CleaningRun, CleaningSnapshot, PartitionSnapshot, TopicSnapshot};
+use crate::inspect::{
+    CleaningRun, CleaningSnapshot, Isolation, Lane, PartitionSnapshot, TopicSnapshot,
+};
 
 /// Kafka's default of `min.cleanable.dirty.ratio`.
 const RATIO: f64 = 0.5;
@@ -76,6 +81,24 @@ pub fn held_back(topic: &TopicSnapshot, partition: &PartitionSnapshot, from: Off
     }
 }
 
+/// The offsets in a lane whose records the cleaner will remove, in ascending order: aborted ones, those without a key, and those
+/// with a later committed record of their key. It is inferred from the keys' hashes, and knows no record beyond the lane.
+pub fn obsolete(partition: &PartitionSnapshot, lane: &Lane) -> Vec<Offset> {
+    if partition.cleaning.is_none() {
+        return Vec::new();
+    }
+    let kept = Kept::from(partition, Some(lane), Isolation::ReadCommitted);
+    let mut later_keys = HashSet::new();
+    let records = lane.cells.iter().rev();
+    let records = records.filter(|cell| is_record(cell.kind) && cell.offset < kept.below);
+    let obsolete = records.filter(|cell| {
+        kept.is_aborted(cell.offset) || cell.key_hash.is_none_or(|key| !later_keys.insert(key))
+    });
+    let mut offsets: Vec<Offset> = obsolete.map(|cell| cell.offset).collect();
+    offsets.reverse();
+    offsets
+}
+
 /// `12 s ago: 12,000 records became 40, 1.2 MiB became 3.9 KiB, in 30 ms`.
 pub fn last_run(now: Time, run: &CleaningRun) -> String {
     let ago = format::ago(now, run.ended);
@@ -125,6 +148,52 @@ mod tests {
                 (compacts, deletes)
             );
         }
+    }
+
+    #[test]
+    fn a_record_is_obsolete_once_a_later_one_of_its_key_is_committed() {
+        use crate::inspect::{Cell, CellKind, TransactionOutcome, TransactionSpan};
+        use CellKind::{Abort, Record, Tombstone};
+        let log = [
+            (Some(1), Record),
+            (Some(2), Record),
+            (Some(3), Record),
+            (Some(1), Tombstone),
+            (Some(2), Record), // aborted
+            (Some(9), Abort),
+            (None, Record),
+            (Some(3), Record), // above the last stable offset
+        ];
+        let cell = |(offset, (key_hash, kind))| Cell {
+            offset: Offset(offset),
+            key_hash,
+            bytes: 1,
+            kind,
+        };
+        let lane = Lane {
+            topic: "cars".into(),
+            partition: crate::ids::PartitionIndex(0),
+            from: Offset(0),
+            to: Offset(8),
+            cells: (0..).zip(log).map(cell).collect(),
+            batches: Vec::new(),
+            keys: Vec::new(),
+            transactions: vec![TransactionSpan {
+                outcome: TransactionOutcome::Aborted,
+                batches: vec![(Offset(4), Offset(5))],
+                producer_id: crate::ids::ProducerId(1),
+                producer_epoch: crate::ids::ProducerEpoch(0),
+                marker: Some(Offset(5)),
+            }],
+        };
+        let mut partition = PartitionSnapshot {
+            last_stable: Offset(7),
+            high_watermark: Offset(8),
+            ..PartitionSnapshot::default()
+        };
+        assert_eq!(obsolete(&partition, &lane), [], "it is not compacted");
+        partition.cleaning = Some(CleaningSnapshot::default());
+        assert_eq!(obsolete(&partition, &lane), [0, 4, 6].map(Offset));
     }
 
     #[test]

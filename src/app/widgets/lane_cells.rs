@@ -10,6 +10,7 @@ use super::lane_flags::{self, Flag, Place};
 use super::lane_parts::{Parts, Placed};
 use super::{lane_gaps, lane_readers, lane_spans};
 use crate::app::format::signed;
+use crate::app::query::cleaning;
 use crate::app::query::isolation::{Kept, is_record};
 use crate::app::query::keys::{RecordKeys, Shade};
 use crate::app::query::replicas::{ReplicaRole, awaited, brokers, factor, is_thin};
@@ -238,6 +239,7 @@ fn cells(plan: &mut Plan, scale: &Scale<'_>, row: &Row<'_>, lane: &Lane, parts: 
     let reader = scale.canvas.transactions;
     let reader = reader.and_then(|shown| shown.seen_by.isolation());
     let kept = reader.map(|level| Kept::from(row.partition, Some(lane), level));
+    let obsolete = cleaning::obsolete(row.partition, lane);
     let start = lane
         .cells
         .partition_point(|cell| cell.offset.0 < scale.first);
@@ -253,6 +255,9 @@ fn cells(plan: &mut Plan, scale: &Scale<'_>, row: &Row<'_>, lane: &Lane, parts: 
             parts.cells_end,
         );
         rect.max.x -= gap;
+        if obsolete.binary_search(&cell.offset).is_ok() {
+            rect = sunken(rect, m);
+        }
         let form = cell_form(cell.kind, width, m);
         let ink = cell_ink(scale.canvas.keys, cell, committed);
         let is_kept = kept.as_ref().is_some_and(|kept| kept.has(cell.offset));
@@ -271,6 +276,11 @@ fn cells(plan: &mut Plan, scale: &Scale<'_>, row: &Row<'_>, lane: &Lane, parts: 
             plan.text(rect.center(), Align2::CENTER_CENTER, letter.into(), face);
         }
     }
+}
+
+/// The place of a record that the cleaner will remove: the lower half of its cell.
+pub(super) fn sunken(cell: Rect, m: &Metrics) -> Rect {
+    cell.with_min_y(snap(cell.center().y, m))
 }
 
 /// A record that the reader is not given: only its edge is drawn.

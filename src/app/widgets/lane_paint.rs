@@ -5,7 +5,7 @@
 use egui::{Color32, FontId, Mesh, Painter, Pos2, Rect, Shape, Vec2, pos2, vec2};
 
 use super::lane::{Face, Form, HEAT_LEVELS, Ink, Metrics, Plan, Quad, Text};
-use super::lane_spans;
+use super::{lane_cells, lane_spans};
 use crate::app::query::keys::Shade;
 use crate::app::query::replicas::ReplicaRole;
 use crate::app::theme::{self, Theme};
@@ -139,6 +139,8 @@ pub enum Mark {
     Span(TransactionOutcome),
     /// A record that a reader is not given.
     Kept,
+    /// A record that the cleaner will remove.
+    Obsolete,
     Band,
     Hatched,
     Replica(ReplicaRole),
@@ -168,6 +170,19 @@ fn flag(rect: Rect, metrics: &Metrics) -> Vec<Quad> {
         form: Form::Filled,
     };
     vec![part(pole), part(cloth)]
+}
+
+/// The high watermark's mark.
+fn tick(rect: Rect, metrics: &Metrics) -> Quad {
+    let middle = rect.center().x;
+    Quad {
+        rect: Rect::from_x_y_ranges(
+            middle - metrics.line..=middle + metrics.line,
+            rect.y_range(),
+        ),
+        ink: Ink::Watermark,
+        form: Form::Filled,
+    }
 }
 
 /// Paints one shape of the legend.
@@ -204,22 +219,16 @@ pub fn mark(painter: &Painter, rect: Rect, mark: Mark, theme: &Theme) {
             vec![cell(0, Ink::Marker { outcome, committed }, Form::Outline)]
         }
         Mark::Kept => vec![cell(0, Ink::Kept(Shade::Hue(MARK_KEYS[0])), Form::Outline)],
+        Mark::Obsolete => {
+            let whole = cell(0, key(MARK_KEYS[0], true), Form::Round);
+            let rect = lane_cells::sunken(whole.rect, &metrics);
+            vec![Quad { rect, ..whole }]
+        }
         Mark::Span(outcome) => {
             let top = rect.center().y - metrics.bracket / 2.0;
             lane_spans::bracket(rect.x_range(), top, outcome, &metrics)
         }
-        Mark::Watermark => {
-            let middle = rect.center().x;
-            let tick = Rect::from_x_y_ranges(
-                middle - metrics.line..=middle + metrics.line,
-                rect.y_range(),
-            );
-            vec![Quad {
-                rect: tick,
-                ink: Ink::Watermark,
-                form: Form::Filled,
-            }]
-        }
+        Mark::Watermark => vec![tick(rect, &metrics)],
         Mark::Flag => flag(rect, &metrics),
         Mark::Band => vec![Quad {
             rect: rect.shrink2(vec2(0.0, metrics.line)),

@@ -318,10 +318,9 @@ impl LogTab {
         let detail = lane::detail(topic.partitions.len());
         ui.add_space(space::S);
         ui.horizontal(|ui| {
-            let replicated = topic.replication_factor > 1;
             let seen_by = scene.state.choices(&topic.name).seen_by;
             let seen_by = self.has_transactions.then_some(seen_by);
-            ui.scope(|ui| log_legend::draw(ui, detail, replicated, seen_by, scene.is_remote()));
+            ui.scope(|ui| log_legend::draw(ui, detail, topic, seen_by, scene.is_remote()));
             if detail == Detail::Heatmap {
                 return;
             }

@@ -8,7 +8,11 @@ use crate::app::theme::{self, Theme, space};
 use crate::app::widgets::lane::Detail;
 use crate::app::widgets::lane_paint::{self, Mark};
 use crate::app::widgets::{small, small_term};
+use crate::inspect::TopicSnapshot;
 use crate::inspect::TransactionOutcome::{Aborted, Committed, Open};
+
+/// Of compacted topics.
+const OBSOLETE: (Mark, &str) = (Mark::Obsolete, "≈ will be removed");
 
 /// Of lanes with transactions.
 const TRANSACTIONS: &[(Mark, &str)] = &[
@@ -25,14 +29,14 @@ const TRANSACTIONS: &[(Mark, &str)] = &[
 pub fn draw(
     ui: &mut Ui,
     detail: Detail,
-    replicated: bool,
+    topic: &TopicSnapshot,
     seen_by: Option<SeenBy>,
     is_remote: bool,
 ) {
     let theme = Theme::of(ui);
     let entries: &[(Mark, &str)] = match detail {
         Detail::Cells if seen_by.is_some() => TRANSACTIONS,
-        Detail::Cells if replicated => &[
+        Detail::Cells if topic.replication_factor > 1 => &[
             (Mark::Watermark, "high watermark"),
             (Mark::Waiting, "not committed"),
             (Mark::Flag, "group"),
@@ -58,7 +62,9 @@ pub fn draw(
         Detail::Heatmap => &[],
     };
     ui.spacing_mut().item_spacing.x = space::XS;
-    for (mark, text) in entries {
+    let is_cleaned = topic.partitions.iter().any(|p| p.cleaning.is_some());
+    let obsolete = (detail == Detail::Cells && is_cleaned).then_some(OBSOLETE);
+    for (mark, text) in obsolete.iter().chain(entries) {
         // A remote cluster shows nothing above the high watermark.
         if is_remote && matches!(mark, Mark::Waiting | Mark::Hatched) {
             continue;
@@ -79,7 +85,7 @@ pub fn draw(
         lane_paint::mark(ui.painter(), rect, *mark, theme);
         match mark {
             // Of records, where the term is about what groups commit.
-            Mark::Band | Mark::Span(_) => small(ui, text),
+            Mark::Band | Mark::Span(_) | Mark::Obsolete => small(ui, text),
             _ => small_term(ui, text),
         };
         ui.add_space(space::S);

@@ -4,7 +4,7 @@
 use egui::Ui;
 
 use crate::app::format;
-use crate::app::query::cleaning::is_compacted;
+use crate::app::query::cleaning::{is_compacted, obsolete};
 use crate::app::query::keys::RecordKey;
 use crate::app::query::replicas::ReplicaRole;
 use crate::app::query::reported;
@@ -37,6 +37,12 @@ pub fn draw(
     );
     if let Some(sentence) = lane.and_then(|lane| cell_sentence(topic, lane, offset)) {
         small(ui, &sentence);
+    }
+    if lane.is_some_and(|lane| obsolete(partition, lane).contains(&offset)) {
+        small(
+            ui,
+            "≈ the cleaner will remove it: only the last committed record of a key stays",
+        );
     }
     if offset >= partition.high_watermark {
         small(ui, "not committed yet: above the high watermark");
