@@ -15,6 +15,18 @@ pub enum GroupType {
     Consumer,
 }
 
+/// A partition of `__consumer_offsets` or `__transaction_state` that its leader is still reading. Until the leader has
+/// finished, it answers for none of the partition's groups or transactional ids.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CoordinatorLoad {
+    pub broker: BrokerId,
+    pub topic: String,
+    pub partition: PartitionIndex,
+    /// How many offsets it has read, and how many the log has.
+    pub read: i64,
+    pub of: i64,
+}
+
 /// One group, as its coordinator has it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct GroupSnapshot {
@@ -22,7 +34,7 @@ pub struct GroupSnapshot {
     pub kind: GroupType,
     /// The broker that coordinates it, or did before it died.
     pub coordinator: BrokerId,
-    /// Its coordinator is dead and no other has taken over yet: this is what it last said.
+    /// Its coordinator is dead and no other has loaded it yet: this is its last known state.
     pub orphaned: bool,
     /// The partition of `__consumer_offsets` it belongs to.
     pub offsets_partition: PartitionIndex,

@@ -82,6 +82,9 @@ pub struct ClusterSnapshot {
     /// [`TRANSACTIONS_SHOWN`]: super::TRANSACTIONS_SHOWN
     #[serde(default)]
     pub transactions: Vec<Arc<TransactionSnapshot>>,
+    /// The partitions that coordinators are still reading.
+    #[serde(default)]
+    pub loading: Vec<super::CoordinatorLoad>,
     /// How klar is connected to a cluster of other brokers; `None` for its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remote: Option<super::RemoteSnapshot>,

@@ -585,8 +585,14 @@ fn a_list_lacks_no_group_that_is_still_being_read() {
     let answer = ListGroupsResponse::decode(&mut reader, 5).unwrap();
     let loading = ErrorCode::CoordinatorLoadInProgress.code();
     assert_eq!((answer.error_code, answer.groups.len()), (loading, 0));
+    let loads = |rig: &mut Rig| rig.broker.picture(rig.now, &Default::default()).loading;
+    let shown = loads(&mut rig);
+    let begun = shown.iter().find(|load| load.read > 0).unwrap();
+    assert_eq!(begun.topic, "__consumer_offsets");
+    assert!(begun.read < begun.of, "{begun:?}");
     rig.pass_ms(1_000);
     assert_eq!(rig.list(client), Ok(vec!["g".to_owned()]));
+    assert_eq!(loads(&mut rig), []);
 }
 
 #[test]

@@ -185,19 +185,7 @@ impl Fixture {
             polls: Vec::new(),
             in_flight: Vec::new(),
             events,
-            outcomes: Vec::new(),
-            lanes: Vec::new(),
-            record: None,
-            segment: None,
-            files: None,
-            browse: None,
-            producers: Vec::new(),
-            consumers: Vec::new(),
-            deleting: Vec::new(),
-            made: Vec::new(),
-            transfers: Vec::new(),
-            transactions: Vec::new(),
-            remote: None,
+            ..ClusterSnapshot::default()
         };
         if let Some(make) = &*self.inner.groups.borrow() {
             make(&mut picture);

@@ -357,6 +357,24 @@ fn what_is_wrong_is_said_in_words() {
 }
 
 #[test]
+fn a_coordinator_that_loads_is_shown_with_its_progress() {
+    let fixture = Fixture::shop();
+    fixture.edit(|picture| {
+        picture.loading = vec![CoordinatorLoad {
+            broker: BrokerId(1),
+            topic: "__consumer_offsets".into(),
+            partition: PartitionIndex(7),
+            read: 4_100,
+            of: 10_000,
+        }];
+    });
+    pictures("coordinator-loads", &fixture, |window| {
+        window.get_by_label("Broker 1 loads __consumer_offsets-7");
+        window.get_by_label_contains("41 % read: groups and transactions stored there wait");
+    });
+}
+
+#[test]
 fn a_topic_gets_as_many_replicas_as_asked_for() {
     let fixture = shop();
     let mut window = open(&fixture, SIZES[0], true, |state| {

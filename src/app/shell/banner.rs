@@ -5,6 +5,7 @@
 use egui::{Color32, CornerRadius, Frame, Label, Margin, RichText, Role, Stroke, Ui, WidgetInfo};
 
 use crate::app::actions::faults::perform;
+use crate::app::query::cleaning::percent;
 use crate::app::query::faults::{self, Offer, Verb};
 use crate::app::query::internal::Ailing;
 use crate::app::query::replicas::{self, is_up, state_word};
@@ -34,6 +35,28 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>) {
         links(ui, scene);
         moves_under_way(ui, scene);
     }
+    loading(ui, scene);
+}
+
+/// Coordinators that are still reading their partitions. Their clients wait, and their lists are incomplete.
+fn loading(ui: &mut Ui, scene: &mut Scene<'_>) {
+    let loads = &scene.picture.loading;
+    let title = match &loads[..] {
+        [] => return,
+        [one] => format!(
+            "Broker {} loads {}-{}",
+            one.broker, one.topic, one.partition
+        ),
+        several => format!("Coordinators load {} partitions", several.len()),
+    };
+    let read: i64 = loads.iter().map(|load| load.read).sum();
+    let all: i64 = loads.iter().map(|load| load.of).sum();
+    let done = format!("{} read", percent(read as f64 / all.max(1) as f64));
+    let words =
+        format!("{done}: groups and transactions stored there wait, and may be missing from lists");
+    let color = Theme::of(ui).warning;
+    line(ui, scene, color, &title, &[words, done], &[], false);
+    ui.add_space(space::S);
 }
 
 /// The way back to a lesson whose panel is hidden.
@@ -130,7 +153,7 @@ fn links(ui: &mut Ui, scene: &mut Scene<'_>) {
     };
     let title = match faults.len() {
         1 => first.what.replacen('l', "L", 1),
-        several => format!("{several} links are not as new"),
+        several => format!("{several} links have faults"),
     };
     let what: Vec<&str> = faults.iter().map(|fault| fault.what.as_str()).collect();
     let words = match faults.len() {
@@ -229,7 +252,8 @@ pub(super) fn line(
             let name = format!("Show {}", title.replacen('B', "b", 1));
             show.widget_info(|| WidgetInfo::labeled(Role::Button, true, &name));
         }
-        for offer in back.iter().take(WAYS_BACK).rev() {
+        let fit = ways_that_fit(ui, title, back);
+        for offer in back.iter().take(fit).rev() {
             let button = widgets::button(ui, &offer.name);
             let name = format!("Undo: {}", offer.name);
             button.widget_info(|| WidgetInfo::labeled(Role::Button, true, &name));
@@ -262,6 +286,22 @@ pub(super) fn line(
     drawn.inner
 }
 
+/// How many of the ways back have room beside a title; the first one always has.
+fn ways_that_fit(ui: &Ui, title: &str, back: &[Offer]) -> usize {
+    let width = |text: &str, font| {
+        let laid = ui
+            .painter()
+            .layout_no_wrap(text.to_owned(), font, Theme::of(ui).text);
+        laid.size().x + ui.spacing().item_spacing.x
+    };
+    let mut room = ui.available_width() - width(title, theme::heading()) - space::L;
+    let fit = back.iter().take(WAYS_BACK).take_while(|offer| {
+        room -= width(&offer.name, theme::body()) + 2.0 * ui.spacing().button_padding.x;
+        room >= 0.0
+    });
+    fit.count().max(1)
+}
+
 /// `Broker 2 killed`, `Brokers 2 and 3 down`.
 fn title(down: &[&BrokerSnapshot]) -> String {
     match down {
@@ -291,9 +331,9 @@ fn sentence(
         let read = picture.partitions();
         let mut read = read.flat_map(|partition| &partition.replicas);
         if read.any(|replica| replica.broker == one.id && replica.from_files) {
-            parts.push("its logs are read from its files".to_owned())
+            parts.push("its logs are read from its files".to_owned());
         } else {
-            parts.push("its logs are as it told last".to_owned())
+            parts.push("its logs are as last reported".to_owned());
         }
     }
     let words = ills.words();

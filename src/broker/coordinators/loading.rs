@@ -10,8 +10,8 @@ use crate::broker::node::Node;
 use crate::broker::replicas::Replicas;
 use crate::broker::replicas::partition::{PartitionKey, Topic};
 use crate::broker::replicas::roles::partition_of;
-use crate::ids::{LeaderEpoch, Offset, ProducerId, Time};
-use crate::inspect::EventKind;
+use crate::ids::{LeaderEpoch, Offset, PartitionIndex, ProducerId, Time};
+use crate::inspect::{CoordinatorLoad, EventKind};
 use crate::plants::{Plant, planted};
 use crate::storage::Log;
 use crate::wire::records::{BatchView, ControlType, batches};
@@ -126,6 +126,22 @@ impl<S: State> Shards<S> {
         let mut coordinators = self.by_partition.values();
         // What cannot be read is nobody's, as in Kafka: it does not keep the others from being listed.
         self.stale || coordinators.any(|c| c.stage != Stage::Active && c.trouble.is_none())
+    }
+
+    /// How far each partition is read that is not served yet.
+    pub fn loads(&self, node: &Node, replicas: &Replicas) -> impl Iterator<Item = CoordinatorLoad> {
+        let broker = node.config.id;
+        self.loading.iter().filter_map(move |index| {
+            let coordinator = self.by_partition.get(index)?;
+            let log = replicas.partition(coordinator.key)?.log.as_ref()?;
+            Some(CoordinatorLoad {
+                broker,
+                topic: S::TOPIC.to_owned(),
+                partition: PartitionIndex(*index),
+                read: (coordinator.applied - log.log_start()).max(0),
+                of: log.log_end() - log.log_start(),
+            })
+        })
     }
 
     /// When there is something to read on, or something expires.

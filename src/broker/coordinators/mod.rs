@@ -18,6 +18,7 @@ mod writing;
 
 use super::Broker;
 use crate::ids::Time;
+use crate::inspect::CoordinatorLoad;
 
 impl Broker {
     /// What every verb does for coordinators at its end.
@@ -31,5 +32,12 @@ impl Broker {
             }
         }
         self.answer_gated();
+    }
+
+    /// The partitions of internal topics that this broker leads and has not finished reading.
+    pub(super) fn loads(&self) -> Vec<CoordinatorLoad> {
+        let groups = self.groups.led.loads(&self.node, &self.replicas);
+        let transactions = self.transactions.led.loads(&self.node, &self.replicas);
+        groups.chain(transactions).collect()
     }
 }

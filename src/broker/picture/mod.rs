@@ -20,8 +20,9 @@ use crate::broker::replicas::Unshown;
 use crate::broker::replicas::partition::Topic;
 use crate::ids::{BrokerEpoch, Offset, PartitionIndex, Time, TopicId};
 use crate::inspect::{
-    BrokerSnapshot, BrokerState, ConfigValue, ConnectionSnapshot, Focus, GroupSnapshot, InFlight,
-    Lane, QuorumSnapshot, RecordAnswer, RegistrationSnapshot, SegmentDetail, TopicSnapshot, Totals,
+    BrokerSnapshot, BrokerState, ConfigValue, ConnectionSnapshot, CoordinatorLoad, Focus,
+    GroupSnapshot, InFlight, Lane, QuorumSnapshot, RecordAnswer, RegistrationSnapshot,
+    SegmentDetail, TopicSnapshot, Totals,
 };
 use crate::metadata::decide::is_internal;
 use crate::metadata::{ConfigSource, TopicImage};
@@ -46,6 +47,8 @@ pub struct BrokerPicture {
     pub groups: Arc<Vec<Arc<GroupSnapshot>>>,
     /// The transactional ids it coordinates, by name; the same `Arc` when none changed.
     pub transactions: Arc<Vec<ShownTransaction>>,
+    /// The partitions of internal topics that it is still reading.
+    pub loading: Vec<CoordinatorLoad>,
     pub totals: Totals,
     /// The metadata quorum as this broker sees it.
     pub quorum: QuorumSnapshot,
@@ -130,6 +133,7 @@ impl Broker {
             topics,
             groups: self.show_groups(),
             transactions: self.show_transactions(),
+            loading: self.loads(),
             totals: self.totals,
             quorum: self.show_quorum(now),
             applied: self.control.applied,

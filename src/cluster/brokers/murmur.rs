@@ -84,6 +84,7 @@ pub fn is_news(
         == (&after.cluster_id, after.broker_epoch, &after.broker)
         && counted(before.totals) == counted(after.totals)
         && before.gone == after.gone
+        && before.loading == after.loading
         && same_connections(&before.connections, &after.connections)
         && waiting(before, &is_watched).eq(waiting(after, &is_watched))
         && same_quorum(&before.quorum, &after.quorum)

@@ -9,12 +9,12 @@ use std::sync::Arc;
 use super::fuse_topics::{FusedTopics, fuse_lanes, leader_of, most_advanced, pick};
 use crate::cluster::ClusterFacts;
 use crate::cluster::brokers::member::{Seen, bootstrap};
-use crate::ids::{BrokerId, Time};
+use crate::ids::{BrokerId, PartitionIndex, Time};
 use crate::inspect::{
     BrokerFiles, BrokerSnapshot, BrokerState, Browse, ClusterSnapshot, ConnectionSnapshot,
-    ConsumerSnapshot, EVENTS_KEPT, Event, EventKind, Focus, GroupSnapshot, InFlight, LinkSnapshot,
-    ListenerSnapshot, Made, OUTCOMES_KEPT, Outcome, PaceSnapshot, Polls, ProducerSnapshot,
-    QuorumSnapshot, TopicSnapshot, Totals, TransactionSnapshot, TransferSnapshot,
+    ConsumerSnapshot, CoordinatorLoad, EVENTS_KEPT, Event, EventKind, Focus, GroupSnapshot,
+    InFlight, LinkSnapshot, ListenerSnapshot, Made, OUTCOMES_KEPT, Outcome, PaceSnapshot, Polls,
+    ProducerSnapshot, QuorumSnapshot, TopicSnapshot, Totals, TransactionSnapshot, TransferSnapshot,
 };
 
 /// The newest events and outcomes, each bounded.
@@ -119,6 +119,7 @@ pub fn fuse(
         transfers: panels.transfers,
         listeners: panels.listeners,
         transactions,
+        loading: loading(seen).cloned().collect(),
         remote: None,
     }
 }
@@ -157,9 +158,28 @@ fn totals(seen: &[Seen<'_>]) -> Totals {
     totals
 }
 
+/// The partitions that running coordinators are still reading.
+fn loading<'a>(seen: &'a [Seen<'_>]) -> impl Iterator<Item = &'a CoordinatorLoad> {
+    let living = seen.iter().filter(|s| s.is_alive());
+    living
+        .filter_map(|s| s.picture)
+        .flat_map(|picture| &picture.loading)
+}
+
+/// Whether a partition of an internal topic has a leader that runs and has read it.
+fn is_served(
+    seen: &[Seen<'_>],
+    topics: &[Arc<TopicSnapshot>],
+    topic: &str,
+    partition: PartitionIndex,
+) -> bool {
+    let leader = leader_of(topics, topic, partition);
+    seen.iter().any(|s| Some(s.id) == leader && s.is_alive())
+        && !loading(seen).any(|load| load.partition == partition && load.topic == topic)
+}
+
 /// Every group from its coordinator; from a dead one while no other has taken over.
 fn groups(seen: &[Seen<'_>], topics: &[Arc<TopicSnapshot>]) -> Vec<Arc<GroupSnapshot>> {
-    let alive = |id: BrokerId| seen.iter().any(|s| s.id == id && s.is_alive());
     let mut found: BTreeMap<&str, Arc<GroupSnapshot>> = BTreeMap::new();
     for s in seen.iter().filter(|s| s.is_alive()) {
         for group in s.picture.iter().flat_map(|picture| picture.groups.iter()) {
@@ -168,8 +188,8 @@ fn groups(seen: &[Seen<'_>], topics: &[Arc<TopicSnapshot>]) -> Vec<Arc<GroupSnap
     }
     for s in seen.iter().filter(|s| !s.is_alive()) {
         for group in s.picture.iter().flat_map(|picture| picture.groups.iter()) {
-            let leader = leader_of(topics, "__consumer_offsets", group.offsets_partition);
-            if !leader.is_some_and(alive) && !found.contains_key(group.group.as_str()) {
+            let served = is_served(seen, topics, "__consumer_offsets", group.offsets_partition);
+            if !served && !found.contains_key(group.group.as_str()) {
                 let mut last = GroupSnapshot::clone(group);
                 last.orphaned = true;
                 found.insert(&group.group, Arc::new(last));
@@ -181,7 +201,6 @@ fn groups(seen: &[Seen<'_>], topics: &[Arc<TopicSnapshot>]) -> Vec<Arc<GroupSnap
 
 /// Every transactional id from its coordinator; from a dead one while no other has taken over.
 fn transactions(seen: &[Seen<'_>], topics: &[Arc<TopicSnapshot>]) -> Vec<Arc<TransactionSnapshot>> {
-    let alive = |id: BrokerId| seen.iter().any(|s| s.id == id && s.is_alive());
     let mut found: BTreeMap<&str, &Arc<TransactionSnapshot>> = BTreeMap::new();
     for s in seen.iter().filter(|s| !s.is_alive()) {
         let shown = s
@@ -189,8 +208,7 @@ fn transactions(seen: &[Seen<'_>], topics: &[Arc<TopicSnapshot>]) -> Vec<Arc<Tra
             .iter()
             .flat_map(|picture| picture.transactions.iter());
         for (partition, transaction) in shown {
-            let leader = leader_of(topics, "__transaction_state", *partition);
-            if !leader.is_some_and(alive) {
+            if !is_served(seen, topics, "__transaction_state", *partition) {
                 found.insert(&transaction.id, transaction);
             }
         }

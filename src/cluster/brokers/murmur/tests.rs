@@ -73,6 +73,7 @@ fn picture() -> BrokerPicture {
         in_flight: vec![asked_by(Asker::Broker(BrokerId(2)))],
         groups: Arc::default(),
         transactions: Arc::default(),
+        loading: Vec::new(),
         gone: Arc::default(),
         connections: Arc::new(vec![
             connection(1, "broker-2", 30),

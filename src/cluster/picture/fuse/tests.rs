@@ -66,6 +66,7 @@ fn picture(id: i32, applied: i64, leader: Option<i32>, log_end: i64) -> BrokerPi
         in_flight: Vec::new(),
         groups: Arc::new(Vec::new()),
         transactions: Arc::default(),
+        loading: Vec::new(),
         connections: Arc::new(Vec::new()),
         gone: Arc::default(),
         lanes: Vec::new(),
@@ -349,4 +350,25 @@ fn a_transaction_is_as_its_coordinator_shows_it_and_a_dead_one_counts_while_nobo
     let both = fused(&both);
     assert_eq!(both.transactions.len(), 1);
     assert_eq!(both.transactions[0].coordinator, BrokerId(2));
+
+    let mut next = picture(2, 9, Some(2), 100);
+    let topics = Arc::make_mut(&mut next.topics);
+    Arc::make_mut(&mut topics[0]).name = "__transaction_state".into();
+    let beside = |next| fused(&[seen(1, &killed, Some(&dead)), seen(2, &RUNNING, Some(next))]);
+    assert_eq!(
+        beside(&next).transactions,
+        [],
+        "the next one has no such id"
+    );
+    let mut loading = next.clone();
+    loading.loading = vec![CoordinatorLoad {
+        broker: BrokerId(2),
+        topic: "__transaction_state".into(),
+        partition: PartitionIndex(0),
+        read: 40,
+        of: 100,
+    }];
+    let meanwhile = beside(&loading);
+    assert_eq!(meanwhile.transactions[0].coordinator, BrokerId(1));
+    assert_eq!(meanwhile.loading, loading.loading);
 }
