@@ -300,6 +300,8 @@ pub mod cluster {
     pub const NOTE: f32 = 76.0;
     /// A card narrower than this has no room for notes.
     pub const NOTES_FROM: f32 = 440.0;
+    /// Cards at least this wide have port and role in their head.
+    pub const HEAD_WORDS_FROM: f32 = 240.0;
     /// A lower picture has no room for metrics that say nothing.
     pub const METRICS_FROM: f32 = 560.0;
     /// A client left of the brokers, and where its wires run.

@@ -128,7 +128,7 @@ fn what_a_dead_broker_holds_is_read_from_its_files() {
     let replica = p.replicas.iter().find(|r| r.broker == DEAD).unwrap();
     let said = format!("orders-1 on broker 2: offline, log end {}", replica.log_end);
     window.get_by_label_contains(&said);
-    window.get_by_label_contains("its logs below are read from its files");
+    window.get_by_label_contains("its logs are read from its files, the rest");
     window.get_by_label("/home/ada/.local/share/klar/broker-2");
     assert!(window.query_all_by_label("Restart broker 2").count() > 0);
 }

@@ -47,6 +47,21 @@ fn pictures_of_time_that_stands_still() {
 }
 
 #[test]
+fn the_speed_slider_is_there_in_every_size_whatever_the_clusters_health() {
+    let slow = PaceSnapshot {
+        slowdown: 20,
+        ..PaceSnapshot::default()
+    };
+    for fixture in [at_pace(slow), crate::three_brokers::shop()] {
+        let speed = klar::app::query::pace::speed(fixture.latest().pace.slowdown);
+        for size in SIZES {
+            let window = open(&fixture, size, true, |_| {});
+            window.get_by_role_and_label(egui::accesskit::Role::Slider, &format!("Speed {speed}"));
+        }
+    }
+}
+
+#[test]
 fn whom_slow_time_leaves_out_is_said_before_there_is_no_room() {
     let pace = PaceSnapshot {
         slowdown: 20,

@@ -117,14 +117,14 @@ pub fn double_click(window: &mut Window, at: egui::Pos2) {
     window.run();
 }
 
-/// Draws a view in both themes and every size, and looks at each with [`save`].
+/// Draws a view in both themes and every size, and looks at each with [`look_at`].
 pub fn pictures(view: &str, fixture: &Fixture, act: impl Fn(&mut Window)) {
     for dark in [true, false] {
         for size in SIZES {
             let mut window = open(fixture, size, dark, |_| {});
             act(&mut window);
             window.run();
-            save(&mut window, view, dark, size);
+            look_at(&mut window, view, dark, size);
         }
     }
 }
@@ -132,6 +132,29 @@ pub fn pictures(view: &str, fixture: &Fixture, act: impl Fn(&mut Window)) {
 /// Whether somebody wants to look at pictures: no assertion needs one, and they take longer than all tests together.
 pub fn pictures_are_wanted() -> bool {
     std::env::var_os("KLAR_PICTURES").is_some()
+}
+
+/// Views that scroll sideways, so that a text may end at their edge: a group's assignment, a long template, a log's lanes.
+const SCROLL_SIDEWAYS: &[&str] = &[
+    "group-assignment",
+    "group-reset",
+    "group-reset-own",
+    "group-reset-refused",
+    "group-scrolls",
+    "consume-crashed",
+    "consume-running",
+    "produce-rate",
+    "topic-log",
+];
+
+/// Saves the picture of a fixture, and fails if a text in it is cut off or covered.
+pub fn look_at(window: &mut Window, view: &str, dark: bool, size: Vec2) {
+    save(window, view, dark, size);
+    let mut faults = legible::faults(window);
+    if SCROLL_SIDEWAYS.contains(&view) {
+        faults.retain(|fault| !fault.contains("is cut off"));
+    }
+    assert!(faults.is_empty(), "{view} in {size:?}: {faults:#?}");
 }
 
 /// Writes `target/pictures/<view>-<theme>-<size>.png` of what the window shows now, if `KLAR_PICTURES` is a part of that

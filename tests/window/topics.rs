@@ -7,7 +7,7 @@ use klar::ids::{Offset, PartitionIndex};
 use klar::inspect::{BrowseFrom, BrowseState, Command};
 
 use crate::fixture::{Fixture, made};
-use crate::rig::{SIZES, Window, open, save};
+use crate::rig::{SIZES, Window, look_at, open};
 
 /// Frames until what the window asked for is in a picture and drawn.
 const FRAMES: usize = 4;
@@ -43,7 +43,7 @@ fn pictures(
             settle(&mut window);
             act(&mut window);
             settle(&mut window);
-            save(&mut window, view, dark, size);
+            look_at(&mut window, view, dark, size);
         }
     }
 }

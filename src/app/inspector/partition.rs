@@ -241,7 +241,7 @@ fn sentence(partition: &PartitionSnapshot, replica: &ReplicaSnapshot) -> Option<
         return Some(format!("Broker {broker}: read from its files."));
     }
     if ReplicaRole::of(partition, replica) == ReplicaRole::Offline {
-        return Some(format!("Broker {broker}: as it told last."));
+        return Some(format!("Broker {broker}: as last reported."));
     }
     let leaves = match replica.leaves_isr_ms {
         Some(ms) => format!(", leaves the ISR in {}", format::duration_ms(ms)),

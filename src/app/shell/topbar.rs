@@ -19,6 +19,8 @@ use crate::inspect::{BrokerState, open_to_others};
 const BUTTONS_ROOM: f32 = 330.0;
 /// The least the health's words take, points.
 const HEALTH_LEAST: f32 = 90.0;
+/// In a narrower bar the word "Bootstrap" gives way to the speed slider, points.
+const NAMED_FROM: f32 = 1_000.0;
 
 pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>) {
     ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
@@ -79,8 +81,11 @@ fn text_button(ui: &mut Ui, text: &str) -> egui::Response {
 }
 
 fn bootstrap(ui: &mut Ui, scene: &mut Scene<'_>) {
+    let is_named = ui.available_width() >= NAMED_FROM || scene.picture.brokers.len() == 1;
     chip(ui, |ui| {
-        widgets::muted_term(ui, "Bootstrap", theme::body());
+        if is_named {
+            widgets::muted_term(ui, "Bootstrap", theme::body());
+        }
         ui.add(
             egui::Label::new(
                 RichText::new(format::bootstrap(&scene.picture.bootstrap))

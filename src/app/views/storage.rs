@@ -17,8 +17,11 @@ use crate::inspect::{ClusterSnapshot, Durability, PartitionSnapshot, TopicSnapsh
 
 /// Columns right of the bar, points: size, records, segments.
 const COLUMNS: [(&str, f32); 3] = [("size", 88.0), ("records", 108.0), ("segments", 76.0)];
-/// Width of the name column, points.
+/// Width of the name column, points: at most, and at least.
 const NAME: f32 = 220.0;
+const NAME_LEAST: f32 = 100.0;
+/// The name column shrinks to leave the bar this width, points.
+const BAR_LEAST: f32 = 96.0;
 
 /// The Storage view's filter.
 #[derive(Default)]
@@ -193,8 +196,9 @@ fn columns(rect: Rect) -> (Rect, [f32; 3]) {
         *end = right;
         right -= width;
     }
+    let name = (right - space::M - BAR_LEAST - rect.left()).clamp(NAME_LEAST, NAME);
     let bar = Rect::from_min_max(
-        pos2(rect.left() + NAME, rect.top()),
+        pos2(rect.left() + name, rect.top()),
         pos2(right - space::M, rect.bottom()),
     );
     (bar, ends)
@@ -247,7 +251,8 @@ fn row(ui: &mut Ui, scene: &mut Scene<'_>, log: &Log<'_>, largest: u64) {
     }
     widgets::focus_ring(ui, &response, rect);
     let (bar, ends) = columns(rect);
-    let galley = widgets::elided(ui, &name, theme::body(), theme.text, NAME - space::L);
+    let room = bar.left() - rect.left() - space::L;
+    let galley = widgets::elided(ui, &name, theme::body(), theme.text, room);
     let y = rect.center().y;
     let at = pos2(rect.left() + space::S, y - galley.size().y / 2.0);
     ui.painter().galley(at, galley, theme.text);

@@ -45,26 +45,35 @@ impl Column {
     }
 }
 
-/// Left and right edges of each column in `width` points.
-fn edges(columns: &[Column], width: f32) -> Vec<(f32, f32)> {
-    let gaps = space::M * columns.len().saturating_sub(1) as f32;
-    let fixed: f32 = columns.iter().map(|column| column.width).sum();
-    let sharing = columns.iter().filter(|column| column.width == 0.0).count();
-    let share = ((width - fixed - gaps) / sharing.max(1) as f32).max(size::COLUMN_LEAST);
+/// Left and right edges of each column in `width` points. Where not all fit, the last ones of a fixed width are left out.
+fn edges(columns: &[Column], width: f32) -> Vec<Option<(f32, f32)>> {
+    let is_shared = |column: &Column| column.width == 0.0;
+    let least = |column: &Column| {
+        if is_shared(column) {
+            size::COLUMN_LEAST
+        } else {
+            column.width
+        }
+    };
+    let wanted: f32 = columns.iter().map(|column| least(column) + space::M).sum();
+    let mut spare = width + space::M - wanted;
+    let mut shown = vec![true; columns.len()];
+    for (index, column) in columns.iter().enumerate().skip(1).rev() {
+        if spare < 0.0 && !is_shared(column) {
+            shown[index] = false;
+            spare += column.width + space::M;
+        }
+    }
+    let sharing = columns.iter().filter(|column| is_shared(column)).count();
+    let more = (spare / sharing.max(1) as f32).max(0.0);
     let mut left = 0.0;
-    columns
-        .iter()
-        .map(|column| {
-            let own = if column.width == 0.0 {
-                share
-            } else {
-                column.width
-            };
-            let edge = (left, left + own);
-            left += own + space::M;
-            edge
-        })
-        .collect()
+    let edge = |(column, shown): (&Column, bool)| {
+        let own = least(column) + if is_shared(column) { more } else { 0.0 };
+        let edge = shown.then_some((left, left + own))?;
+        left += own + space::M;
+        Some(edge)
+    };
+    columns.iter().zip(shown).map(edge).collect()
 }
 
 /// Draws the names of the columns and explains those that are terms. With `sorted` (column, descending), a click asks for
@@ -75,11 +84,11 @@ pub fn header(ui: &mut Ui, columns: &[Column], sorted: Option<(usize, bool)>) ->
         ui.allocate_exact_size(vec2(ui.available_width(), size::HEADER), Sense::hover());
     let inner = rect.shrink2(vec2(space::S, 0.0));
     let mut asked = None;
-    for (index, ((left, right), column)) in edges(columns, inner.width())
-        .into_iter()
-        .zip(columns)
-        .enumerate()
-    {
+    let edges = edges(columns, inner.width());
+    for (index, (edge, column)) in edges.into_iter().zip(columns).enumerate() {
+        let Some((left, right)) = edge else {
+            continue;
+        };
         let cell =
             Rect::from_x_y_ranges(inner.left() + left..=inner.left() + right, rect.y_range());
         let mut ink = theme.muted;
@@ -140,7 +149,7 @@ pub struct Cells<'a> {
     ui: &'a Ui,
     rect: Rect,
     columns: &'a [Column],
-    edges: &'a [(f32, f32)],
+    edges: &'a [Option<(f32, f32)>],
     next: usize,
     name: String,
 }
@@ -165,8 +174,7 @@ impl Cells<'_> {
 
     /// Text after a small coloured mark: a record's key.
     pub fn marked(&mut self, mark: Option<Color32>, text: &str, font: FontId, ink: Color32) {
-        let (Some(&(left, right)), Some(column)) =
-            (self.edges.get(self.next), self.columns.get(self.next))
+        let (Some(&edge), Some(column)) = (self.edges.get(self.next), self.columns.get(self.next))
         else {
             return;
         };
@@ -177,6 +185,9 @@ impl Cells<'_> {
             }
             self.name.push_str(text);
         }
+        let Some((left, right)) = edge else {
+            return;
+        };
         let mut cell = Rect::from_x_y_ranges(
             self.rect.left() + left..=self.rect.left() + right,
             self.rect.y_range(),
@@ -198,7 +209,7 @@ impl Cells<'_> {
 
     /// A small curve of numbers from 0 to the largest in the next cell, called by `word`.
     pub fn curve(&mut self, numbers: &[f32], word: &str, ink: Color32) {
-        let Some(&(left, right)) = self.edges.get(self.next) else {
+        let Some(&edge) = self.edges.get(self.next) else {
             return;
         };
         self.next += 1;
@@ -206,6 +217,9 @@ impl Cells<'_> {
             self.name.push_str(", ");
             self.name.push_str(word);
         }
+        let Some((left, right)) = edge else {
+            return;
+        };
         let whole = self.rect.shrink2(vec2(0.0, size::CURVE_MARGIN));
         let cell = Rect::from_x_y_ranges(
             self.rect.left() + left..=self.rect.left() + right,
@@ -314,7 +328,7 @@ fn row(
     rect: Rect,
     response: &Response,
     rows: &Rows<'_>,
-    edges: &[(f32, f32)],
+    edges: &[Option<(f32, f32)>],
     index: usize,
     cells: &mut impl FnMut(usize, &mut Cells<'_>),
 ) -> String {
@@ -369,7 +383,18 @@ mod tests {
             Column::numbers("c", 60.0),
         ];
         let edges = edges(&columns, 500.0);
-        assert_eq!(edges[0], (0.0, 316.0));
-        assert_eq!(edges[2], (440.0, 500.0));
+        assert_eq!(edges[0], Some((0.0, 316.0)));
+        assert_eq!(edges[2], Some((440.0, 500.0)));
+    }
+
+    #[test]
+    fn a_column_that_would_be_cut_is_left_out() {
+        let columns = [
+            Column::numbers("a", 100.0),
+            Column::numbers("b", 200.0),
+            Column::words("c", 0.0),
+        ];
+        let narrow = [Some((0.0, 100.0)), None, Some((112.0, 300.0))];
+        assert_eq!(edges(&columns, 300.0), narrow);
     }
 }

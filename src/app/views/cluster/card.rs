@@ -309,6 +309,14 @@ impl Card<'_> {
             _ if self.rows.is_empty() => "no replicas here".to_owned(),
             _ => return,
         };
+        if self.is_narrow() && !self.rows.is_empty() {
+            // Over the last replicas: the head has no room.
+            let painter = ui.painter();
+            let galley = painter.layout_no_wrap(text, theme::small(), theme.muted);
+            let place = egui::Align2::RIGHT_BOTTOM.anchor_size(body.max, galley.size());
+            painter.rect_filled(place.expand(size::LINE), CornerRadius::ZERO, theme.card);
+            return painter.galley(place.min, galley, theme.muted);
+        }
         let at = if self.rows.is_empty() {
             body.left_top()
         } else {

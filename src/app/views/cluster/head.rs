@@ -48,16 +48,23 @@ impl Card<'_> {
         );
     }
 
+    /// Whether its head has room for the name and the button only.
+    pub(super) fn is_narrow(&self) -> bool {
+        self.rect.width() < measure::HEAD_WORDS_FROM
+    }
+
     fn head_words(&self, ui: &mut Ui, scene: &mut Scene<'_>) {
         let theme = Theme::of(ui);
         let broker = self.broker;
         mark(ui, scene, broker);
         widgets::heading(ui, &format!("Broker {}", broker.id));
         let port = egui::RichText::new(format!(":{}", broker.port)).font(theme::mono_small());
-        if !scene.is_remote() {
-            ui.add(egui::Label::new(port.color(theme.muted)));
+        if !self.is_narrow() {
+            if !scene.is_remote() {
+                ui.add(egui::Label::new(port.color(theme.muted)));
+            }
+            role(ui, scene, broker, self.rect.width() >= measure::NOTES_FROM);
         }
-        role(ui, scene, broker, self.rect.width() >= measure::NOTES_FROM);
         state(ui, scene, broker, |ui, scene| self.button(ui, scene));
     }
 

@@ -14,6 +14,9 @@ use crate::app::widgets::{small, small_term};
 
 /// What the number in a card's head means.
 const FULL: &str = "+ more than have room: filter by topic";
+const FULL_SHORT: &str = "+ more: use the filter";
+/// The room that [`FULL`] needs, points.
+const FULL_WIDTH: f32 = 230.0;
 /// Steps of brightness shown.
 const HEATS: usize = 5;
 
@@ -39,11 +42,13 @@ impl Legend {
         ui.scope_builder(UiBuilder::new().max_rect(rect).layout(layout), |ui| {
             ui.spacing_mut().item_spacing.x = space::XS;
             self.roles(ui);
-            self.marks(ui);
             if self.full {
-                entry(ui, FULL);
-            } else if self.several && !self.is_remote && ui.available_width() > 2.0 * measure::NOTE
-            {
+                let has_room = ui.available_width() >= FULL_WIDTH;
+                entry(ui, if has_room { FULL } else { FULL_SHORT });
+            }
+            self.marks(ui);
+            let has_room = ui.available_width() > 2.0 * measure::NOTE;
+            if !self.full && self.several && !self.is_remote && has_room {
                 request(ui, false);
                 entry(ui, "request");
                 request(ui, true);

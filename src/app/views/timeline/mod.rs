@@ -111,7 +111,8 @@ fn head(ui: &mut Ui, scene: &mut Scene<'_>, shown: usize) {
         widgets::title(ui, "Timeline");
         ui.add_space(space::S);
         let text = &mut scene.state.timeline.text;
-        let field = widgets::search_field(ui, text, "Filter events", 200.0);
+        let width = (ui.available_width() * 0.35).min(200.0);
+        let field = widgets::search_field(ui, text, "Filter events", width);
         if std::mem::take(&mut scene.state.focus_filter) {
             field.request_focus();
         }

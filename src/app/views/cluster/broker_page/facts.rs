@@ -14,12 +14,27 @@ use crate::inspect::BrokerSnapshot;
 
 /// What the three columns have of the width.
 const SHARES: [f32; 3] = [0.33, 0.37, 0.3];
+/// With less room the first two stand above each other, points.
+const THREE_FROM: f32 = 700.0;
+/// What those two have of the width then.
+const STACKED_SHARE: f32 = 0.62;
 
 pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, broker: &BrokerSnapshot) {
     let several = scene.picture.brokers.len() > 1;
     let room = ui.available_width() - 2.0 * space::L;
     ui.horizontal_top(|ui| {
         ui.spacing_mut().item_spacing.x = space::L;
+        if room < THREE_FROM {
+            column(ui, room * STACKED_SHARE, |ui| {
+                to_cluster(ui, scene, broker);
+                ui.add_space(space::XS);
+                by_itself(ui, scene, broker);
+            });
+            if several {
+                column(ui, ui.available_width(), |ui| others(ui, scene, broker));
+            }
+            return;
+        }
         column(ui, room * SHARES[0], |ui| to_cluster(ui, scene, broker));
         column(ui, room * SHARES[1], |ui| by_itself(ui, scene, broker));
         if several {

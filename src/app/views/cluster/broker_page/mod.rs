@@ -84,7 +84,8 @@ impl BrokerPage {
                 BrokerTab::Files => "Filter files",
             };
             ui.with_layout(Place::right_to_left(Align::Center), |ui| {
-                let field = widgets::search_field(ui, &mut self.filter, hint, 180.0);
+                let width = (ui.available_width() - space::L).clamp(0.0, 180.0);
+                let field = widgets::search_field(ui, &mut self.filter, hint, width);
                 if std::mem::take(&mut scene.state.focus_filter) {
                     field.request_focus();
                 }
@@ -151,9 +152,9 @@ fn remains(ui: &mut Ui, scene: &Scene<'_>, broker: &BrokerSnapshot) {
     let mut held = partitions.flat_map(|partition| &partition.replicas);
     let read = held.any(|replica| replica.broker == broker.id && replica.from_files);
     let words = if read {
-        "It does not run: its logs below are read from its files, all else is what it told last."
+        "It does not run: its logs are read from its files, the rest is its last report."
     } else {
-        "It does not run: what is below is what it told last."
+        "It does not run: this page shows its last report."
     };
     widgets::small(ui, words);
 }

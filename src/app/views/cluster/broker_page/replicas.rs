@@ -16,11 +16,11 @@ use crate::inspect::{BrokerSnapshot, LogSize};
 const COLUMNS: &[Column] = &[
     Column::text("partition"),
     Column::fixed("role", 68.0),
-    Column::number("log start", 64.0),
+    Column::number("log start", 64.0).goes(2),
     Column::number("log end", 72.0),
     Column::number("HW", 72.0),
-    Column::number("size", 72.0),
-    Column::number("segments", 56.0),
+    Column::number("size", 72.0).goes(3),
+    Column::number("segments", 56.0).goes(1),
     Column::fixed("in sync", 48.0),
 ];
 
