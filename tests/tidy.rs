@@ -85,9 +85,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ),
     (
         "source",
-        &[
-            "ids", "inspect", "wire", "client", "cluster", "lab", "access",
-        ],
+        &["ids", "inspect", "wire", "client", "cluster", "access"],
     ),
     ("lessons", &["ids", "inspect"]),
     (
