@@ -145,7 +145,7 @@ impl World {
             .text(self.now, &format!("broker {from}: {}", kind.sentence()));
     }
 
-    /// Where bits turned over the last copy may have lost some: elected uncleanly it keeps no promise.
+    /// Records an unclean election. If the topic also had bit rot, the elected replica may lack records, and no promise holds.
     fn on_unclean_election(&mut self, topic: &str) {
         let elected = &mut self.history.transactions.elected_uncleanly;
         elected.insert(topic.to_owned());

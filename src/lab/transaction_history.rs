@@ -81,8 +81,8 @@ impl TransactionHistory {
         }
     }
 
-    /// A producer's InitProducerId was answered.
-    pub fn ready(&mut self, id: u32, producer: u32) {
+    /// A producer's InitProducerId was answered, whatever the answer.
+    pub fn started(&mut self, id: u32, producer: u32) {
         self.starting.remove(&(id, producer));
     }
 

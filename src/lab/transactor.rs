@@ -367,11 +367,12 @@ impl Transactor {
             TransactionEvent::Over { .. } => "transactional producer fenced",
         };
         books.tally.count(counted);
+        books
+            .history
+            .transactions
+            .started(self.plan.id, self.number);
         match event {
-            TransactionEvent::Ready => {
-                books.history.transactions.ready(self.plan.id, self.number);
-                self.rest(books.now);
-            }
+            TransactionEvent::Ready => self.rest(books.now),
             TransactionEvent::Committed => self.concluded(Some(true), books),
             TransactionEvent::Aborted => self.concluded(Some(false), books),
             TransactionEvent::Failed(_) => {

@@ -369,7 +369,7 @@ fn a_coordinator_that_loads_is_shown_with_its_progress() {
         }];
     });
     pictures("coordinator-loads", &fixture, |window| {
-        window.get_by_label("Broker 1 loads __consumer_offsets-7");
+        window.get_by_label("Broker 1 is loading __consumer_offsets-7");
         window.get_by_label_contains("41 % read: groups and transactions stored there wait");
     });
 }

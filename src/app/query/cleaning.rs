@@ -81,15 +81,20 @@ pub fn held_back(topic: &TopicSnapshot, partition: &PartitionSnapshot, from: Off
     }
 }
 
-/// The offsets in a lane whose records the cleaner will remove, in ascending order: aborted ones, those without a key, and those
-/// with a later committed record of their key. It is inferred from the keys' hashes, and knows no record beyond the lane.
-pub fn obsolete(partition: &PartitionSnapshot, lane: &Lane) -> Vec<Offset> {
+/// The offsets in a lane, from `first` on, whose records the cleaner will remove, in ascending order: aborted ones, those
+/// without a key, and those with a later committed record of their key. It is inferred from the keys' hashes, and knows no
+/// record beyond the lane.
+pub fn obsolete(partition: &PartitionSnapshot, lane: &Lane, first: Offset) -> Vec<Offset> {
     if partition.cleaning.is_none() {
         return Vec::new();
     }
     let kept = Kept::from(partition, Some(lane), Isolation::ReadCommitted);
     let mut later_keys = HashSet::new();
-    let records = lane.cells.iter().rev();
+    let records = lane
+        .cells
+        .iter()
+        .rev()
+        .take_while(|cell| cell.offset >= first);
     let records = records.filter(|cell| is_record(cell.kind) && cell.offset < kept.below);
     let obsolete = records.filter(|cell| {
         kept.is_aborted(cell.offset) || cell.key_hash.is_none_or(|key| !later_keys.insert(key))
@@ -191,9 +196,16 @@ mod tests {
             high_watermark: Offset(8),
             ..PartitionSnapshot::default()
         };
-        assert_eq!(obsolete(&partition, &lane), [], "it is not compacted");
+        assert_eq!(
+            obsolete(&partition, &lane, Offset(0)),
+            [],
+            "it is not compacted"
+        );
         partition.cleaning = Some(CleaningSnapshot::default());
-        assert_eq!(obsolete(&partition, &lane), [0, 4, 6].map(Offset));
+        assert_eq!(
+            obsolete(&partition, &lane, Offset(0)),
+            [0, 4, 6].map(Offset)
+        );
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Lines above the view for as long as something does not work: brokers that do not run, links that are cut or slow.
 //!
-//! Each says what it means and has a button that mends it.
+//! Each says what it means. A line about a fault has a button that repairs it.
 
 use egui::{Color32, CornerRadius, Frame, Label, Margin, RichText, Role, Stroke, Ui, WidgetInfo};
 
@@ -44,10 +44,10 @@ fn loading(ui: &mut Ui, scene: &mut Scene<'_>) {
     let title = match &loads[..] {
         [] => return,
         [one] => format!(
-            "Broker {} loads {}-{}",
+            "Broker {} is loading {}-{}",
             one.broker, one.topic, one.partition
         ),
-        several => format!("Coordinators load {} partitions", several.len()),
+        several => format!("Coordinators are loading {} partitions", several.len()),
     };
     let read: i64 = loads.iter().map(|load| load.read).sum();
     let all: i64 = loads.iter().map(|load| load.of).sum();

@@ -23,6 +23,8 @@ pub struct Column {
     pub width: f32,
     /// Numbers stand on the right.
     pub right: bool,
+    /// It is among the first to be left out.
+    goes_first: bool,
 }
 
 impl Column {
@@ -32,6 +34,7 @@ impl Column {
             name,
             width,
             right: false,
+            goes_first: false,
         }
     }
 
@@ -41,7 +44,14 @@ impl Column {
             name,
             width,
             right: true,
+            goes_first: false,
         }
+    }
+
+    /// The same, left out before the columns to its right where not all fit.
+    pub const fn goes_first(mut self) -> Column {
+        self.goes_first = true;
+        self
     }
 }
 
@@ -58,8 +68,12 @@ fn edges(columns: &[Column], width: f32) -> Vec<Option<(f32, f32)>> {
     let wanted: f32 = columns.iter().map(|column| least(column) + space::M).sum();
     let mut spare = width + space::M - wanted;
     let mut shown = vec![true; columns.len()];
-    for (index, column) in columns.iter().enumerate().skip(1).rev() {
-        if spare < 0.0 && !is_shared(column) {
+    let from_the_right = columns.iter().enumerate().skip(1).rev();
+    let first = from_the_right
+        .clone()
+        .filter(|(_, column)| column.goes_first);
+    for (index, column) in first.chain(from_the_right) {
+        if spare < 0.0 && shown[index] && !is_shared(column) {
             shown[index] = false;
             spare += column.width + space::M;
         }
@@ -396,5 +410,8 @@ mod tests {
         ];
         let narrow = [Some((0.0, 100.0)), None, Some((112.0, 300.0))];
         assert_eq!(edges(&columns, 300.0), narrow);
+        let columns = [columns[2], columns[0].goes_first(), columns[1]];
+        let narrow = [Some((0.0, 138.0)), None, Some((150.0, 350.0))];
+        assert_eq!(edges(&columns, 350.0), narrow);
     }
 }

@@ -14,6 +14,7 @@ use crate::app::query::cleaning;
 use crate::app::query::isolation::{Kept, is_record};
 use crate::app::query::keys::{RecordKeys, Shade};
 use crate::app::query::replicas::{ReplicaRole, awaited, brokers, factor, is_thin};
+use crate::ids::Offset;
 use crate::inspect::{
     Cell, CellKind, Lane, PartitionSnapshot, SegmentSnapshot, TransactionOutcome,
 };
@@ -239,7 +240,7 @@ fn cells(plan: &mut Plan, scale: &Scale<'_>, row: &Row<'_>, lane: &Lane, parts: 
     let reader = scale.canvas.transactions;
     let reader = reader.and_then(|shown| shown.seen_by.isolation());
     let kept = reader.map(|level| Kept::from(row.partition, Some(lane), level));
-    let obsolete = cleaning::obsolete(row.partition, lane);
+    let obsolete = cleaning::obsolete(row.partition, lane, Offset(scale.first));
     let start = lane
         .cells
         .partition_point(|cell| cell.offset.0 < scale.first);

@@ -128,11 +128,14 @@ impl<S: State> Shards<S> {
         self.stale || coordinators.any(|c| c.stage != Stage::Active && c.trouble.is_none())
     }
 
-    /// How far each partition is read that is not served yet.
+    /// The progress of each partition that is still loading. One that cannot be read is reported as an event instead.
     pub fn loads(&self, node: &Node, replicas: &Replicas) -> impl Iterator<Item = CoordinatorLoad> {
         let broker = node.config.id;
         self.loading.iter().filter_map(move |index| {
-            let coordinator = self.by_partition.get(index)?;
+            let coordinator = self
+                .by_partition
+                .get(index)
+                .filter(|c| c.trouble.is_none())?;
             let log = replicas.partition(coordinator.key)?.log.as_ref()?;
             Some(CoordinatorLoad {
                 broker,

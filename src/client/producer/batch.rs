@@ -35,7 +35,7 @@ pub struct Batch {
     pub is_fixed: bool,
     /// The outcome of an attempt is unknown: it may be in the log under its stamp.
     pub maybe_stored: bool,
-    /// Times in a row that its sequence was refused since then.
+    /// Consecutive refusals of its sequence while it may be stored.
     pub sequence_refusals: u32,
     /// Times it was sent.
     pub attempts: u32,

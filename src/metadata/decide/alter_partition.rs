@@ -1,8 +1,9 @@
 //! A leader changes its ISR.
 //!
-//! Only the leader of the current epoch may change it, and it must know the partition's last change. Each replica must be
-//! live under the registration it fetched with (E5, E6). A request that was carried out and sent again, because its answer
-//! was lost, is refused with INVALID_UPDATE_VERSION: the leader learns the outcome from the metadata log (E7).
+//! Only the leader of the current epoch may change it, and it must know the partition's last change. Each replica in the
+//! proposed ISR must be live under the registration it fetched with (E5, E6). A request that was carried out and sent again,
+//! because its answer was lost, is refused with INVALID_UPDATE_VERSION: the leader learns the outcome from the metadata
+//! log (E7).
 
 use super::draft::{Draft, Live, TopicRules};
 use super::{Facts, Refusal};

@@ -2,7 +2,7 @@
 //!
 //! Every batch costs its header, a CRC-32C and a walk over its records, which finds wrong lengths, counts and offset
 //! deltas, missing keys, and the max timestamp, which some producers write wrong in the header. Compressed records are
-//! unpacked for it, up to a limit per request. Beyond the limit they stay compressed if the topic needs no keys: the broker
+//! unpacked for it, up to a limit per request. Beyond the limit they are not unpacked if the topic needs no keys: the broker
 //! trusts their header, and readers find any errors inside, because they check too.
 
 use thiserror::Error;

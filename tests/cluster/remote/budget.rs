@@ -1,4 +1,4 @@
-//! A survey must not load a remote cluster: what it asks, and how often.
+//! A survey must not overload a remote cluster: what it asks, and how often.
 
 use std::sync::Arc;
 

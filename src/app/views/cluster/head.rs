@@ -38,6 +38,9 @@ impl Card<'_> {
             scene.state.open_broker(self.broker.id);
         }
         widgets::focus_ring(ui, &response, head.shrink(2.0));
+        if self.is_narrow() {
+            response.on_hover_text(&words);
+        }
         let inner = head.shrink2(vec2(space::M, 0.0));
         let left_to_right = Place::left_to_right(Align::Center);
         ui.scope_builder(

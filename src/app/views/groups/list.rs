@@ -26,9 +26,9 @@ const CURVE_POINTS: usize = 48;
 
 static COLUMNS: [Column; 8] = [
     Column::words("group", 0.0),
-    Column::words("type", 56.0),
+    Column::words("type", 56.0).goes_first(),
     Column::words("state", 116.0),
-    Column::words("assignor", 116.0),
+    Column::words("assignor", 116.0).goes_first(),
     Column::numbers("members", 54.0),
     Column::numbers("lag", 64.0),
     Column::words("lag over time", 76.0),

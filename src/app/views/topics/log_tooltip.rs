@@ -38,7 +38,7 @@ pub fn draw(
     if let Some(sentence) = lane.and_then(|lane| cell_sentence(topic, lane, offset)) {
         small(ui, &sentence);
     }
-    if lane.is_some_and(|lane| obsolete(partition, lane).contains(&offset)) {
+    if lane.is_some_and(|lane| obsolete(partition, lane, offset).contains(&offset)) {
         small(
             ui,
             "≈ the cleaner will remove it: only the last committed record of a key stays",

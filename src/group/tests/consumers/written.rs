@@ -119,7 +119,7 @@ fn an_empty_group_becomes_of_the_other_kind_and_keeps_its_offsets() {
     assert_eq!(id.len(), 22, "as this kind of group gives them out");
     assert!(matches!(
         join_classic(&mut world, &id),
-        Reply::NotJoined(Refusal::InvalidRequest(_), _)
+        Reply::NotJoined(Refusal::InconsistentProtocol, _)
     ));
     world.leave(&mut a, -1).unwrap();
     let Reply::NotJoined(Refusal::MemberIdRequired, id) = join_classic(&mut world, "") else {

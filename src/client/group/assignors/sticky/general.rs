@@ -1,4 +1,4 @@
-//! Members read different topics: partitions go to the member with the fewest, then moved while that evens things out.
+//! Members read different topics: partitions go to the member with the fewest, then move while that improves the balance.
 
 use std::collections::{BTreeMap, BTreeSet};
 
