@@ -121,6 +121,10 @@ impl Judge<'_> {
                 println!("{}\n    {}", request.print(), notation::print(&first.0));
             }
             let differences = self.settled(client, request, first);
+            if request.api.name == "EndTxn" {
+                wait_for_markers(&mut self.kafka);
+                wait_for_markers(&mut self.klar);
+            }
             if !differences.is_empty() {
                 findings.push(Finding {
                     step: at + 1,
@@ -211,6 +215,19 @@ fn wait_until_known(server: &mut Server, answer: &Value) {
                 std::thread::sleep(Duration::from_millis(5));
             }
         }
+    }
+}
+
+/// Waits until no transaction is ending. EndTxn is answered before its markers are written, and the next request would race them.
+fn wait_for_markers(server: &mut Server) {
+    let begun = Instant::now();
+    while begun.elapsed() < SETTLES_WITHIN {
+        let listed =
+            server.plain("ListTransactions {state_filters: [PrepareCommit, PrepareAbort]}");
+        if texts(&listed["transaction_states"], "transactional_id").is_empty() {
+            return;
+        }
+        std::thread::sleep(Duration::from_millis(5));
     }
 }
 

@@ -350,6 +350,10 @@ pub fn sequence(seed: u64) -> Sequence {
         keep_one_batch_per_partition(&mut request.body);
         fence_no_coordinator(&mut request.body);
         leave_kafka_usable(&mut request.body);
+        if *name == "DescribeProducers" {
+            // A known difference that no line of `docs/differences.md` could excuse by itself.
+            keep_first_of_each_name(request.body.get_mut("topics"));
+        }
         steps.push(Step {
             client: ["a", "b"].choose(&mut dice).expect("two").to_string(),
             act: Act::Ask(request),
