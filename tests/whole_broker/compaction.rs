@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 
-use klar::ids::BrokerId;
-use klar::inspect::{CleaningSnapshot, Durability, EventKind, Focus};
+use klar::ids::{BrokerId, Offset, PartitionIndex};
+use klar::inspect::{CleaningSnapshot, Durability, EventKind, Focus, RecordAnswer, RecordFocus};
 use klar::wire::messages::fetch::FetchResponse;
 use klar::wire::messages::offset_commit::OffsetCommitResponse;
 use klar::wire::messages::offset_fetch::OffsetFetchResponse;
@@ -106,6 +106,42 @@ fn a_dirty_log_is_compacted_by_itself_and_a_clean_one_is_left_alone() {
             }
         }
     }
+}
+
+#[test]
+fn a_lane_and_a_record_that_are_watched_follow_the_cleaner() {
+    let mut rig = Rig::new();
+    rig.create("t", 1, COMPACTED);
+    write(&mut rig, "t", 100);
+    let mut focus = super::pictures::lanes("t", &[(0, 0, 100)]);
+    focus.record = Some(RecordFocus {
+        topic: "t".into(),
+        partition: PartitionIndex(0),
+        offset: Offset(0),
+    });
+    let picture = rig.broker.picture(rig.now, &focus);
+    assert_eq!(picture.lanes[0].cells.len(), 100);
+    assert!(matches!(
+        picture.record.as_deref(),
+        Some(RecordAnswer::Found(_))
+    ));
+    rig.pass_ms(20_000);
+    let picture = rig.broker.picture(rig.now, &focus);
+    let cells: Vec<i64> = picture.lanes[0]
+        .cells
+        .iter()
+        .map(|cell| cell.offset.0)
+        .collect();
+    let left: Vec<i64> = read(&mut rig, "t", 0)
+        .iter()
+        .map(|record| record.0)
+        .collect();
+    assert!(left.len() < 20);
+    assert_eq!(cells, left);
+    assert!(matches!(
+        picture.record.as_deref(),
+        Some(RecordAnswer::Absent { .. })
+    ));
 }
 
 #[test]

@@ -14,7 +14,7 @@ use klar::wire::records::{BatchBuilder, BatchHeader, Codec, murmur2};
 
 use crate::rig::{Rig, ask, batch, produce_request};
 
-fn lanes(topic: &str, ranges: &[(i32, i64, u32)]) -> Focus {
+pub fn lanes(topic: &str, ranges: &[(i32, i64, u32)]) -> Focus {
     let range = |(p, from, count): &(i32, i64, u32)| (PartitionIndex(*p), Offset(*from), *count);
     Focus {
         lanes: vec![LaneFocus {

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::Edition;
 use crate::broker::Broker;
 use crate::broker::replicas::partition::PartitionKey;
 use crate::contents::{Window, outcome};
@@ -27,7 +28,7 @@ const UNPACKED_BYTES: usize = 8 * 1024 * 1024;
 /// The lanes of the last picture.
 #[derive(Debug, Default)]
 pub(super) struct LaneCache {
-    lanes: BTreeMap<PartitionKey, Window>,
+    lanes: BTreeMap<PartitionKey, (Edition, Window)>,
 }
 
 /// What a picture may still read.
@@ -58,21 +59,22 @@ impl Broker {
                 continue;
             };
             let key = (id, partition.0);
-            let mut window = before.remove(&key).unwrap_or_default();
             let topic = self.replicas.topics.get_mut(&id);
             let index = usize::try_from(partition.0).ok();
             let state = topic
                 .zip(index)
                 .and_then(|(t, index)| t.partitions.get_mut(index));
-            let Some(log) = state.and_then(|state| state.log.as_mut()) else {
+            let Some((edition, log)) = state.and_then(Edition::of) else {
                 continue;
             };
+            let kept = before.remove(&key).filter(|(of, _)| *of == edition);
+            let mut window = kept.map(|(_, window)| window).unwrap_or_default();
             let count = (*count).min(LANE_CELLS).min(budget.cells);
             window.move_to(log.log_start()..log.log_end(), *from, count);
             read_on(&mut window, log, &mut *self.node.disk, count, &mut budget);
             let transactions = spans(&window, log, &mut *self.node.disk);
             lanes.push(window.show(name, *partition, transactions));
-            self.shown.lanes.lanes.insert(key, window);
+            self.shown.lanes.lanes.insert(key, (edition, window));
         }
         if budget.exhausted {
             self.changed += 1;

@@ -17,8 +17,8 @@ use std::sync::Arc;
 
 use crate::broker::Broker;
 use crate::broker::replicas::Unshown;
-use crate::broker::replicas::partition::Topic;
-use crate::ids::{BrokerEpoch, Offset, PartitionIndex, Time, TopicId};
+use crate::broker::replicas::partition::{Partition, Topic};
+use crate::ids::{BrokerEpoch, LeaderEpoch, Offset, PartitionIndex, Time, TopicId};
 use crate::inspect::{
     BrokerSnapshot, BrokerState, ConfigValue, ConnectionSnapshot, CoordinatorLoad, Focus,
     GroupSnapshot, InFlight, Lane, QuorumSnapshot, RecordAnswer, RegistrationSnapshot,
@@ -26,6 +26,7 @@ use crate::inspect::{
 };
 use crate::metadata::decide::is_internal;
 use crate::metadata::{ConfigSource, TopicImage};
+use crate::storage::Log;
 use lanes::LaneCache;
 use record::RecordCache;
 use replicas::show_partition;
@@ -95,6 +96,25 @@ pub(super) struct Shown {
     lanes: LaneCache,
     record: RecordCache,
     segment: SegmentCache,
+}
+
+/// What was read from a log holds within one edition of it. Another leader may cut a log, and the cleaner rewrites it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Edition {
+    leader_epoch: LeaderEpoch,
+    cleaner_swaps: u64,
+}
+
+impl Edition {
+    /// A partition's log, if it has one here, with its edition.
+    fn of(partition: &mut Partition) -> Option<(Edition, &mut Log)> {
+        let log = partition.log.as_mut()?;
+        let edition = Edition {
+            leader_epoch: partition.leader_epoch,
+            cleaner_swaps: log.cleaner_swaps(),
+        };
+        Some((edition, log))
+    }
 }
 
 impl Shown {

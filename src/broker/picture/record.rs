@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::Edition;
 use crate::broker::Broker;
 use crate::contents::record_in;
 use crate::ids::{Offset, Time, TopicId};
@@ -22,6 +23,7 @@ pub(super) struct RecordCache {
 struct Looked {
     focus: RecordFocus,
     topic: TopicId,
+    edition: Edition,
     log_start: Offset,
     log_end: Offset,
     /// When to look again although the log still starts where it did.
@@ -58,10 +60,11 @@ impl Broker {
             .topics
             .get_mut(&id)?
             .partition_mut(focus.partition.0)?;
-        let log = partition.log.as_mut()?;
+        let (edition, log) = Edition::of(partition)?;
         let (log_start, log_end) = (log.log_start(), log.log_end());
         if let Some(shown) = &self.shown.record.shown
             && (&shown.focus, shown.topic, shown.log_start) == (focus, id, log_start)
+            && shown.edition == edition
             && match shown.again {
                 Again::Never => true,
                 Again::WhenItGrew => shown.log_end == log_end,
@@ -75,6 +78,7 @@ impl Broker {
         self.shown.record.shown = Some(Looked {
             focus: focus.clone(),
             topic: id,
+            edition,
             log_start,
             log_end,
             again,

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use super::Edition;
 use super::record::locate;
 use crate::broker::Broker;
 use crate::contents::batch_detail;
@@ -35,6 +36,7 @@ pub(super) struct SegmentCache {
 #[derive(Debug)]
 struct Looked {
     focus: SegmentFocus,
+    edition: Edition,
     log_start: Offset,
     log_end: Offset,
     at: Time,
@@ -54,10 +56,11 @@ impl Broker {
         let id = self.node.image.topic_named(&focus.topic)?.id;
         let topic = self.replicas.topics.get_mut(&id)?;
         let index = usize::try_from(focus.partition.0).ok()?;
-        let log = topic.partitions.get_mut(index)?.log.as_mut()?;
+        let (edition, log) = Edition::of(topic.partitions.get_mut(index)?)?;
         let (log_start, log_end) = (log.log_start(), log.log_end());
         if let Some(looked) = &self.shown.segment.shown
             && looked.focus == *focus
+            && looked.edition == edition
         {
             let same = looked.log_start == log_start && looked.log_end == log_end;
             if same || now < looked.at.plus_ms(LOOK_AGAIN_MS) {
@@ -69,6 +72,7 @@ impl Broker {
         let detail = Arc::new(look(log, &mut *self.node.disk, focus)?);
         self.shown.segment.shown = Some(Looked {
             focus: focus.clone(),
+            edition,
             log_start,
             log_end,
             at: now,

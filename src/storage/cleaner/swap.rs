@@ -32,6 +32,8 @@ pub(in crate::storage) struct Cleaned {
     run: Option<u64>,
     /// A merged segment and the superseded ones whose files are still there.
     leftover: Option<(Offset, Vec<Offset>)>,
+    /// Segments that the cleaner has replaced since the log was opened.
+    swaps: u64,
 }
 
 impl Cleaned {
@@ -174,8 +176,14 @@ impl Log {
             return Ok(false);
         };
         self.finish_merge(disk)?;
+        self.cleaned.swaps += 1;
         self.swap(disk, cleaning.scratch(), range, ready)?;
         Ok(true)
+    }
+
+    /// Grows whenever the cleaner replaces segments: records that were read before may be gone.
+    pub fn cleaner_swaps(&self) -> u64 {
+        self.cleaned.swaps
     }
 
     /// A run is over and everything it had ready was taken.
