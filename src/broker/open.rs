@@ -216,11 +216,12 @@ impl Broker {
         let how = if clean { "Clean stop" } else { "No clean stop" };
         let opened = &self.replicas.opened;
         let (logs, recovered_bytes) = (opened.logs, opened.checked_bytes);
+        let plural = if logs == 1 { "" } else { "s" };
         self.shown.recovery = if fresh {
             "A new directory: nothing to check.".to_owned()
         } else {
             format!(
-                "{how}: {logs} logs opened, {recovered_bytes} bytes checked, {} bytes cut.",
+                "{how}: {logs} log{plural} opened, {recovered_bytes} bytes checked, {} bytes cut.",
                 opened.cut_bytes
             )
         };

@@ -40,7 +40,7 @@ pub struct ProduceArguments {
     #[arg(long, allow_hyphen_values = true)]
     value: Option<String>,
     /// The record's timestamp, milliseconds since the Unix epoch
-    #[arg(long)]
+    #[arg(long, allow_negative_numbers = true)]
     timestamp: Option<i64>,
     /// A header of the record; may be repeated
     #[arg(long = "header", value_name = "KEY=VALUE", value_parser = setting)]

@@ -66,6 +66,11 @@ impl CallError {
         use ErrorCode as E;
         let code = match self {
             CallError::Broker { code, .. } => ErrorCode::from_code(*code),
+            CallError::TimedOut { last, .. } if last == E::OutOfOrderSequenceNumber.name() => {
+                return "The leader has lost earlier records of this producer, as after a power loss. These may be stored or \
+                        not; later ones are sent with a new producer id."
+                    .to_owned();
+            }
             CallError::TimedOut { .. } => {
                 return "Check that the broker runs and its advertised address can be reached."
                     .to_owned();
@@ -95,7 +100,7 @@ impl CallError {
             }
             Some(E::InvalidRecord) => "Correct the record; a compacted topic needs a key.",
             Some(E::InvalidTimestamp) => {
-                "Correct the timestamp, or raise message.timestamp.after.max.ms of the topic."
+                "Correct the timestamp, or raise message.timestamp.after.max.ms or message.timestamp.before.max.ms of the topic."
             }
             Some(E::ProducerFenced | E::InvalidProducerEpoch) => {
                 "Start a new producer. Another one with the same transactional.id took over, somebody aborted the \

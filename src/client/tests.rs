@@ -720,6 +720,8 @@ fn a_producer_goes_on_soon_after_the_leader_lost_its_batches() {
         panic!("its outcome is unknown: {in_flight:?}");
     };
     assert_eq!(last, "OUT_OF_ORDER_SEQUENCE_NUMBER");
+    let advice = in_flight[0].outcome.as_ref().unwrap_err().what_to_do();
+    assert!(advice.starts_with("The leader has lost earlier records"));
     let next = deliver(&mut rig, &mut producer, "t", 1);
     assert_eq!(next[0].outcome, Ok(Offset(1)));
     assert_ne!(producer.producer_id(), first_id);

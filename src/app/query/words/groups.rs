@@ -210,12 +210,12 @@ pub const WORDS: &[Word] = &[
         ],
         example: |here| {
             let group = here.group()?;
-            let since = format::ago(here.now, group.since);
-            Some(format!(
-                "{} is {}, since {since}",
-                group.group,
-                state_words(&group.state)
-            ))
+            let state = format!("{} is {}", group.group, state_words(&group.state));
+            Some(if group.since.as_ms() > 0 {
+                format!("{state}, since {}", format::ago(here.now, group.since))
+            } else {
+                state
+            })
         },
     },
     Word {
