@@ -72,6 +72,7 @@ impl fmt::Display for Faults {
 }
 
 impl ProducedRules {
+    #[inline]
     pub(super) fn fault_of(
         &self,
         header: &BatchHeader,

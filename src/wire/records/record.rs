@@ -152,6 +152,7 @@ impl<'a> Record<'a> {
     }
 
     /// Reads a record's fields from `body`, which is all that its length field counts.
+    #[inline(always)]
     fn parse(mut body: &'a [u8], bytes: usize, batch: &BatchHeader) -> Result<Self, BatchError> {
         let rest = &mut body;
         take_bytes(rest, 1)?;
@@ -183,6 +184,7 @@ impl<'a> Record<'a> {
 }
 
 /// Walks over the headers, so that reading them later cannot fail.
+#[inline(always)]
 fn skip_headers(rest: &mut &[u8], count: i32) -> Result<(), BatchError> {
     if count < 0 {
         return Err(BatchError::RecordLength);
@@ -194,12 +196,14 @@ fn skip_headers(rest: &mut &[u8], count: i32) -> Result<(), BatchError> {
     Ok(())
 }
 
+#[inline(always)]
 fn take_bytes<'a>(rest: &mut &'a [u8], count: usize) -> Result<&'a [u8], BatchError> {
     let (taken, left) = rest.split_at_checked(count).ok_or(BatchError::RecordCut)?;
     *rest = left;
     Ok(taken)
 }
 
+#[inline(always)]
 fn take_nullable<'a>(rest: &mut &'a [u8]) -> Result<Option<&'a [u8]>, BatchError> {
     match take_varint(rest)? {
         -1 => Ok(None),
@@ -295,6 +299,28 @@ impl<'a> Records<'a> {
         record.map(Some)
     }
 
+    /// Passes each remaining record to `look`, until one cannot be read or `look` fails.
+    ///
+    /// Every produced record comes through here. Uncompressed ones are parsed in one inlined loop: a call and a returned
+    /// record for each of them doubled the broker's own work on small records.
+    pub(super) fn try_for_each(
+        &mut self,
+        mut look: impl FnMut(&Record<'_>) -> Result<(), BatchError>,
+    ) -> Result<(), BatchError> {
+        if let Source::Plain(mut rest) = self.source
+            && self.left > 0
+        {
+            for _ in 0..std::mem::replace(&mut self.left, Self::ENDED) {
+                look(&take_record(&mut rest, &self.batch)?)?;
+            }
+            (self.source, self.left) = (Source::Plain(rest), 0);
+        }
+        while let Some(record) = self.next_record()? {
+            look(&record)?;
+        }
+        Ok(())
+    }
+
     /// Bytes the records take uncompressed, as far as they were read.
     pub fn uncompressed_bytes(&self, whole_body: usize) -> u64 {
         match &self.source {
@@ -313,6 +339,7 @@ impl Source<'_> {
     }
 }
 
+#[inline(always)]
 fn take_record<'a>(rest: &mut &'a [u8], batch: &BatchHeader) -> Result<Record<'a>, BatchError> {
     let before = rest.len();
     let length = usize::try_from(take_varint(rest)?).map_err(|_| BatchError::RecordLength)?;

@@ -182,14 +182,15 @@ pub(super) fn walk(
 ) -> Result<i64, BatchError> {
     let mut latest_ms = NO_TIMESTAMP;
     let mut index = 0;
-    while let Some(record) = records.next_record()? {
+    records.try_for_each(|record| {
         if record.offset.0 != i64::from(index) {
             return Err(BatchError::OffsetDelta);
         }
         latest_ms = latest_ms.max(record.timestamp_ms);
-        look(index, &record);
+        look(index, record);
         index += 1;
-    }
+        Ok(())
+    })?;
     Ok(latest_ms)
 }
 
