@@ -88,7 +88,7 @@ impl Across {
         let pictures: Vec<(BrokerId, u32, BrokerPicture)> = pictures.collect();
         for (id, incarnation, picture) in &pictures {
             let quorum = &picture.quorum;
-            if quorum.leader == Some(*id) && !alone {
+            if quorum.leader == Some(*id) && has_company(*id, picture) {
                 claims.entry(metadata()).or_default().push(Claim {
                     broker: *id,
                     incarnation: *incarnation,
@@ -381,6 +381,13 @@ fn differ_in_records(
     let mut both = a.1.range(..below).filter_map(|x| Some((x, b.1.get(x.0)?)));
     let (x, y) = both.find(|(x, y)| x.1 != *y)?;
     Some(format!("{x:?} and {y:?}, below {below}"))
+}
+
+/// Whether another broker votes, fetches metadata or is registered. Until then metadata counts before it is synced, and a
+/// power loss may take it; the first fetch or registration of another broker syncs it.
+fn has_company(id: BrokerId, picture: &BrokerPicture) -> bool {
+    let mut registered = picture.registrations.iter();
+    picture.quorum.replicas.len() > 1 || registered.any(|other| other.broker != id)
 }
 
 /// Whether what metadata says a broker leads is its to lead: metadata knows this incarnation of it. Until then it

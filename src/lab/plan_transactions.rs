@@ -79,8 +79,10 @@ fn settings(dice: &mut SmallRng, transforms: bool) -> Vec<(String, String)> {
     let partitions = dice.random_range(1..=3);
     set("transaction.state.log.num.partitions", partitions);
     if dice.random_ratio(1, 3) {
-        // A new member waits a session for the one it replaces. If its id expired meanwhile, it would be replaced for ever.
-        let expiration_ms = if transforms { 3 * SESSION_MS } else { 600 };
+        // A member whose id has expired is replaced, and its partitions go to the next idle member a session later. If ids
+        // expired before each member had its turn, the members would be replaced for ever.
+        let round_ms = (MOST_MEMBERS.cast_signed() + 2) * SESSION_MS;
+        let expiration_ms = if transforms { round_ms } else { 600 };
         set("transactional.id.expiration.ms", expiration_ms);
         let every = "transaction.remove.expired.transaction.cleanup.interval.ms";
         set(every, 200);
