@@ -28,6 +28,7 @@ use super::replicas::Replicas;
 use super::ticks::Timers;
 use super::{Broker, BrokerConfig, Listener, OpenError};
 use crate::ids::{BrokerEpoch, BrokerId, Offset, Time};
+use crate::inspect::amounts::counted;
 use crate::inspect::{Durability, EventKind, Totals};
 use crate::metadata::{BrokerImage, BrokerSettings, Image, Record};
 use crate::quorum::{ElectionState, SnapshotId};
@@ -216,12 +217,12 @@ impl Broker {
         let how = if clean { "Clean stop" } else { "No clean stop" };
         let opened = &self.replicas.opened;
         let (logs, recovered_bytes) = (opened.logs, opened.checked_bytes);
-        let plural = if logs == 1 { "" } else { "s" };
         self.shown.recovery = if fresh {
             "A new directory: nothing to check.".to_owned()
         } else {
             format!(
-                "{how}: {logs} log{plural} opened, {recovered_bytes} bytes checked, {} bytes cut.",
+                "{how}: {} opened, {recovered_bytes} bytes checked, {} bytes cut.",
+                counted(logs.into(), "log"),
                 opened.cut_bytes
             )
         };

@@ -9,6 +9,7 @@ use super::effect::Effect;
 use super::parked::Waiting;
 use super::replicas::upkeep::UPKEEP_INTERVAL_MS;
 use crate::ids::{Offset, Time};
+use crate::inspect::amounts::counted;
 use crate::inspect::{Durability, EventKind};
 
 /// Milliseconds between two looks for idle connections.
@@ -210,7 +211,7 @@ impl Broker {
             }
         };
         let cause = match marked {
-            Ok(()) => format!("cleanly, {} logs closed", states.len()),
+            Ok(()) => format!("cleanly, {} closed", counted(states.len() as u64, "log")),
             Err(why) => format!("not cleanly, the next start checks its logs ({why})"),
         };
         self.node.note(EventKind::BrokerStopped { cause });

@@ -2,6 +2,7 @@
 
 use std::cmp::Ordering;
 
+use super::amounts::counted;
 use super::{Durability, EventKind, one_line};
 use crate::ids::{BrokerId, Offset, ProducerEpoch};
 
@@ -30,7 +31,7 @@ impl EventKind {
             } => format!(
                 "Listening on port {port} after {} stop: {} opened, {} checked.",
                 if *clean { "a clean" } else { "an unclean" },
-                counted(i64::from(*logs), "log"),
+                counted(u64::from(*logs), "log"),
                 bytes(*recovered_bytes),
             ),
             BrokerStopped { cause } => format!("Stopped: {cause}."),
@@ -201,7 +202,7 @@ impl EventKind {
             ),
             MorePartitionsChanged { count, cause } => format!(
                 "And {} more changed leader, ISR or replicas: {cause}.",
-                counted(i64::try_from(*count).unwrap_or(i64::MAX), "partition")
+                counted(*count, "partition")
             ),
             LogTruncated {
                 topic,
@@ -232,7 +233,7 @@ impl EventKind {
                 partitions,
                 cause,
             } => {
-                let partitions = counted(i64::from(*partitions), "partition");
+                let partitions = counted(partitions.unsigned_abs().into(), "partition");
                 format!("Topic {topic} created with {partitions}: {cause}.")
             }
             TopicDeleted { topic, cause } => format!("Topic {topic} deleted: {cause}."),
@@ -242,7 +243,7 @@ impl EventKind {
                 to,
                 cause,
             } => {
-                let to = counted(i64::from(*to), "partition");
+                let to = counted(to.unsigned_abs().into(), "partition");
                 format!("Topic {topic} grew from {from} to {to}: {cause}.")
             }
             ConfigChanged {
@@ -290,7 +291,7 @@ impl EventKind {
                 "{topic}-{partition} was compacted from {} to {}: {records_after} of {} stay.",
                 bytes(*bytes_before),
                 bytes(*bytes_after),
-                counted(i64::try_from(*records_before).unwrap_or(i64::MAX), "record")
+                counted(*records_before, "record")
             ),
             LogRecovered {
                 topic,
@@ -325,7 +326,7 @@ impl EventKind {
                 cause,
                 ..
             } => {
-                let members = counted(i64::from(*members), "member");
+                let members = counted(u64::from(*members), "member");
                 // Remote clusters do not report the generation of a classic group.
                 let generation = match generation {
                     0.. => format!(" in generation {generation}"),
@@ -345,7 +346,7 @@ impl EventKind {
                 cause,
                 ..
             } => {
-                let partitions = counted(i64::from(*partitions), "partition");
+                let partitions = counted(u64::from(*partitions), "partition");
                 format!(
                     "The transaction of {transactional_id} was aborted on {partitions}: {cause}."
                 )
@@ -407,20 +408,13 @@ fn fenced(transactional_id: &str, epoch: ProducerEpoch, partitions: u32) -> Stri
     match partitions {
         0 => began,
         some => {
-            let partitions = counted(i64::from(some), "partition");
+            let partitions = counted(u64::from(some), "partition");
             format!("{began} Its transaction was aborted on {partitions}.")
         }
     }
 }
 
 /// A number with its noun: `1 log`, `3 logs`.
-fn counted(number: i64, one: &str) -> String {
-    match number {
-        1 => format!("1 {one}"),
-        _ => format!("{number} {one}s"),
-    }
-}
-
 fn bytes(number: u64) -> String {
     match number {
         1 => "1 byte".to_owned(),
@@ -470,13 +464,13 @@ pub fn share(part: u64, whole: u64) -> String {
 
 /// What a power loss took, and what the durability promises of it.
 fn plug_pulled(durability: Durability, brokers: u32, files: u32, lost: u64, cause: &str) -> String {
-    let ended = counted(i64::from(brokers), "broker");
+    let ended = counted(u64::from(brokers), "broker");
     let took = match files {
         0 => "every file was synced to its end".to_owned(),
         files => format!(
             "{} that were not synced went from {}",
             bytes(lost),
-            counted(i64::from(files), "file")
+            counted(u64::from(files), "file")
         ),
     };
     match durability {

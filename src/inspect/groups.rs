@@ -146,6 +146,11 @@ impl GroupLag<'_> {
 }
 
 impl GroupSnapshot {
+    /// When its state last changed. A group that only commits offsets has never changed its state.
+    pub fn changed(&self) -> Option<Time> {
+        (self.since.as_ms() > 0).then_some(self.since)
+    }
+
     /// The member a partition is assigned to.
     pub fn owner(&self, topic: &str, partition: PartitionIndex) -> Option<&GroupMember> {
         let owns = |member: &&GroupMember| {

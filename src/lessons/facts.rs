@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::inspect::faults::grouped;
+use crate::inspect::amounts::count;
 
 /// Something found in a picture.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,7 +22,7 @@ impl fmt::Display for Fact {
         if number < 0 {
             f.write_str("\u{2212}")?;
         }
-        f.write_str(&grouped(number.unsigned_abs()))
+        f.write_str(&count(number.unsigned_abs()))
     }
 }
 

@@ -31,9 +31,8 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, name: &str) {
         }
         facts.text("Type", kind_word(group.kind));
         facts.text("State", &state_words(&group.state));
-        // A group that only commits has never changed its state.
-        if group.since.as_ms() > 0 {
-            facts.mono("Since", &format::moment(scene.now, group.since.as_ms()));
+        if let Some(since) = group.changed() {
+            facts.mono("Since", &format::moment(scene.now, since.as_ms()));
         }
         facts.mono("Generation", &group.generation.to_string());
         if !group.assignor.is_empty() {

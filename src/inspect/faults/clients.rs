@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::words::{counted, list};
+use super::words::list;
 use crate::ids::{Offset, PartitionIndex};
+use crate::inspect::amounts::counted;
 use crate::inspect::{ClusterSnapshot, ConsumerSnapshot, Place};
 
 /// klar's own clients, from the last picture before the fault on.

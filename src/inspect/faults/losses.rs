@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::words::grouped;
 use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex};
+use crate::inspect::amounts::count;
 use crate::inspect::{Acks, ClusterSnapshot, PartitionSnapshot};
 
 /// Offsets of a partition whose records are gone. Other records may have them since.
@@ -23,7 +23,7 @@ impl Lost {
 
     /// `1,204 to 1,250 lost`.
     pub fn words(&self) -> String {
-        let number = |offset: Offset| grouped(u64::try_from(offset.0).unwrap_or(0));
+        let number = |offset: Offset| count(u64::try_from(offset.0).unwrap_or(0));
         match self.records() {
             0 | 1 => format!("offset {} lost", number(self.from)),
             _ => format!("{} to {} lost", number(self.from), number(self.below + -1)),

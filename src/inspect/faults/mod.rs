@@ -15,11 +15,12 @@ mod words;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+pub use super::amounts::count as grouped;
 pub use fault::{Fault, Kind};
 pub use losses::Lost;
 pub use steps::{Leads, Step, Stretch};
 pub use story::{SETTINGS, Story};
-pub use words::{grouped, list, took};
+pub use words::{list, took};
 
 use super::{ClusterSnapshot, Event, EventKind, PULLED};
 use crate::ids::{BrokerId, Time};

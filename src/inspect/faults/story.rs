@@ -6,8 +6,9 @@ use std::fmt::Write as _;
 use super::fault::{Fault, Fell, Kind, Missed, Thin};
 use super::losses::{Lost, Writers};
 use super::steps::{Step, Stretch};
-use super::words::{brokers, brokers_first, counted, list, took};
+use super::words::{brokers, brokers_first, list, took};
 use crate::ids::{BrokerId, Time};
+use crate::inspect::amounts::counted;
 use crate::inspect::{Durability, Place, one_line};
 
 const SESSION: &str = "broker.session.timeout.ms";

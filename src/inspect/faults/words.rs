@@ -24,27 +24,6 @@ pub fn list<T: AsRef<str>>(names: &[T]) -> String {
     }
 }
 
-/// `1 record`, `1,042 records`.
-pub fn counted(number: u64, one: &str) -> String {
-    match number {
-        1 => format!("1 {one}"),
-        _ => format!("{} {one}s", grouped(number)),
-    }
-}
-
-/// A number with thousands separators.
-pub fn grouped(number: u64) -> String {
-    let digits = number.to_string();
-    let mut grouped = String::new();
-    for (at, digit) in digits.chars().enumerate() {
-        if at > 0 && (digits.len() - at).is_multiple_of(3) {
-            grouped.push(',');
-        }
-        grouped.push(digit);
-    }
-    grouped
-}
-
 /// How long something took: `7.9 ms`, `243 ms`, `12.4 s`, `3 min 20 s`.
 pub fn took(us: u64) -> String {
     const SECOND: u64 = 1_000_000;

@@ -211,10 +211,9 @@ pub const WORDS: &[Word] = &[
         example: |here| {
             let group = here.group()?;
             let state = format!("{} is {}", group.group, state_words(&group.state));
-            Some(if group.since.as_ms() > 0 {
-                format!("{state}, since {}", format::ago(here.now, group.since))
-            } else {
-                state
+            Some(match group.changed() {
+                Some(since) => format!("{state}, since {}", format::ago(here.now, since)),
+                None => state,
             })
         },
     },
