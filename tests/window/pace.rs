@@ -62,6 +62,25 @@ fn the_speed_slider_is_there_in_every_size_whatever_the_clusters_health() {
 }
 
 #[test]
+fn a_tap_within_one_frame_moves_the_speed_slider() {
+    let fixture = at_pace(PaceSnapshot::default());
+    let mut window = open(&fixture, SIZES[1], true, |_| {});
+    let slider = window.get_by_label_contains("Speed ").rect();
+    let pos = slider.left_center() + egui::vec2(1.0, 0.0);
+    window.hover_at(pos);
+    window.run();
+    let button = |pressed| egui::Event::PointerButton {
+        pos,
+        button: egui::PointerButton::Primary,
+        pressed,
+        modifiers: egui::Modifiers::NONE,
+    };
+    window.input_mut().events.extend([true, false].map(button));
+    window.run();
+    assert_eq!(fixture.commands(), [Command::SlowTime { times: 1_000 }]);
+}
+
+#[test]
 fn whom_slow_time_leaves_out_is_said_before_there_is_no_room() {
     let pace = PaceSnapshot {
         slowdown: 20,

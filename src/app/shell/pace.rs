@@ -105,6 +105,8 @@ fn slider(ui: &mut Ui, scene: &mut Scene<'_>, slowdown: u32) {
     let theme = Theme::of(ui);
     ui.visuals_mut().widgets.inactive.bg_fill = theme.line;
     let response = ui.add(Slider::new(&mut place, 0..=last).show_value(false));
+    let tapped = tapped_at(ui, &response).map(|share| (share * last as f32).round() as usize);
+    place = tapped.unwrap_or(place);
     let text = format!("Speed {}", pace::speed(SLOWDOWNS[last - place]));
     response.widget_info(|| WidgetInfo::labeled(Role::Slider, true, &text));
     if response.dragged() {
@@ -114,10 +116,18 @@ fn slider(ui: &mut Ui, scene: &mut Scene<'_>, slowdown: u32) {
     }
     let times = SLOWDOWNS[last - place];
     let decided = response.drag_stopped() || response.changed() && !response.dragged();
-    if decided && times != slowdown {
+    if (decided || tapped.is_some()) && times != slowdown {
         scene.send(Command::SlowTime { times });
     }
     response.on_hover_text(text);
+}
+
+/// Where a slider was tapped, from 0 to 1. egui's slider senses only drags, and misses a tap that ends in the frame it began in.
+fn tapped_at(ui: &Ui, slider: &Response) -> Option<f32> {
+    let tap = ui.input(|input| input.pointer.primary_pressed() && input.pointer.primary_released());
+    let at = ui.input(|input| input.pointer.interact_pos());
+    let at = at.filter(|_| tap && slider.enabled() && slider.contains_pointer())?;
+    Some(egui::remap_clamp(at.x, slider.rect.x_range(), 0.0..=1.0))
 }
 
 fn icon(ui: &mut Ui, sign: Sign, can: bool, name: &str, key: &str) -> Response {
