@@ -160,6 +160,11 @@ pub fn date_time(ms: i64) -> String {
     })
 }
 
+/// Date, time and the zone they are in: `2026-11-21 22:17:05.413 CET`.
+pub fn zoned(ms: i64) -> String {
+    written(ms, |_| format!("{} {}", date_time(ms), zone_name(ms)))
+}
+
 /// A moment seen from `now`: the time alone on the same day, else date and time.
 pub fn moment(now: Time, ms: i64) -> String {
     if ms >= 0 && date(ms) == date(now.as_ms()) {

@@ -145,7 +145,7 @@ fn record_line(ui: &mut Ui, scene: &Scene<'_>, record: &ConsumedRecord) {
         let galley = widgets::elided(ui, &line, theme::mono_small(), ink, room);
         let shown = ui.add(egui::Label::new(galley));
         shown.widget_info(|| WidgetInfo::labeled(Role::Label, true, &line));
-        shown.on_hover_text(format!("{} UTC", format::date_time(record.timestamp_ms)));
+        shown.on_hover_text(format::zoned(record.timestamp_ms));
     });
 }
 

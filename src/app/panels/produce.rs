@@ -309,7 +309,7 @@ fn timestamp(ui: &mut Ui, form: &mut ProduceForm) {
         });
     });
     if let Ok(ms) = form.timestamp.trim().parse::<i64>() {
-        widgets::small(ui, &format!("{} UTC", format::date_time(ms)));
+        widgets::small(ui, &format::zoned(ms));
     }
 }
 
