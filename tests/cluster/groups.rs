@@ -30,10 +30,7 @@ fn a_group_is_made_moved_described_and_deleted() {
     };
     // The first offsets a group ever has come from here, too.
     let said = reset(&["--to-latest"]);
-    assert!(
-        said.contains("Group billing goes on from 2 offsets."),
-        "{said}"
-    );
+    assert!(said.contains("Set 2 offsets of group billing."), "{said}");
     let listed = klar.ctl_ok(&["groups", "list"]);
     assert!(
         listed.starts_with("billing\tclassic\tEmpty\t0 members\tlag 0\t"),

@@ -444,7 +444,7 @@ fn members_share_crash_and_make_way_for_a_reset() {
         p.group("billing").is_some_and(|g| g.members.is_empty())
     });
     stage.click("Apply to 2 partitions");
-    stage.until_said("Group billing goes on from 2 offsets.");
+    stage.until_said("Set 2 offsets of group billing.");
     stage.click("Start klar's 1 member again");
     stage.until("both again", |p| {
         p.consumers

@@ -517,14 +517,14 @@ fn a_reset_is_seen_before_and_can_be_taken_back_after() {
         picture.outcomes = vec![Outcome {
             id: CommandId(1),
             result: Ok(Done {
-                sentence: "Group billing goes on from 2 offsets.".into(),
+                sentence: "Set 2 offsets of group billing.".into(),
                 ..Done::default()
             }),
         }];
     });
     window.run();
     window
-        .get_by_label("Undo: Group billing goes on from 2 offsets.")
+        .get_by_label("Undo: Set 2 offsets of group billing.")
         .click();
     window.run();
     let before = commit(vec![moved(1, at(1).committed), moved(2, at(2).committed)]);

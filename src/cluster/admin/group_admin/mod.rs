@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 use crate::client::{Action, Address, CallError, LinkId, LinksConfig, Machine};
 use crate::ids::{Offset, PartitionIndex, Time};
-use crate::inspect::{CommandId, Failure, one_line};
+use crate::inspect::{CommandId, Failure, amounts, one_line};
 use crate::wire::messages::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse};
 use crate::wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
 use crate::wire::messages::offset_commit::{
@@ -58,13 +58,10 @@ impl Change {
 
     fn sentence(&self, group: &str) -> String {
         let group = one_line(group);
-        let counted = |count: usize| match count {
-            1 => "1 offset".to_owned(),
-            many => format!("{many} offsets"),
-        };
+        let counted = |count: usize| amounts::counted(count as u64, "offset");
         match self {
             Change::Commit(offsets) => {
-                format!("Group {group} goes on from {}.", counted(offsets.len()))
+                format!("Set {} of group {group}.", counted(offsets.len()))
             }
             Change::Forget(partitions) => {
                 format!("Group {group} forgot {}.", counted(partitions.len()))

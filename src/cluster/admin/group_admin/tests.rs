@@ -88,7 +88,7 @@ fn the_coordinator_is_asked_where_it_is_said_to_be_and_again_where_it_moved() {
     }
     let ended = admin.take_ended();
     let said = ended[0].1.as_ref().unwrap();
-    assert_eq!(said, "Group billing goes on from 1 offset.");
+    assert_eq!(said, "Set 1 offset of group billing.");
     assert_eq!(admin.next_wakeup(), None);
 }
 
