@@ -135,6 +135,7 @@ impl Core {
     /// Runs until the cluster has ended.
     pub async fn run(mut self, mut queues: Queues) -> ClusterEnd {
         self.begin_turn();
+        self.introduce_own_clients();
         self.take_notes();
         loop {
             let due = self.next_due();
@@ -163,6 +164,7 @@ impl Core {
                     self.commands.on_time(self.turn);
                 }
             }
+            self.introduce_own_clients();
             self.take_notes();
             self.conclude_commands();
             self.stop_if_due();
@@ -219,10 +221,16 @@ impl Core {
 
     fn on_ready(&mut self, broker: BrokerId) {
         self.commands.know_brokers(self.brokers.addresses());
-        if let Some((port, own)) = self.brokers.own(broker) {
-            self.commands.know_own(port, own);
-        }
         self.brokers.look_at(broker, Some(&self.focus), None);
+    }
+
+    /// Has klar's own clients announce their connections to brokers that have just started.
+    fn introduce_own_clients(&mut self) {
+        for broker in self.brokers.take_launched() {
+            if let Some((port, own)) = self.brokers.own(broker) {
+                self.commands.know_own(port, own);
+            }
+        }
     }
 
     fn on_ended(&mut self, ended: &Ended) {

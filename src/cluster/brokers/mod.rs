@@ -86,6 +86,8 @@ pub struct Brokers {
     /// Where it is told what dead brokers left on disk.
     found: mpsc::Sender<Found>,
     notes: Vec<(Option<BrokerId>, EventKind)>,
+    /// Brokers whose threads have started since the last [`Brokers::take_launched`].
+    launched: Vec<BrokerId>,
     /// While the plug is out.
     plug: Option<Plug>,
 }
@@ -124,6 +126,7 @@ impl Brokers {
             concluded: Vec::new(),
             found,
             notes: Vec::new(),
+            launched: Vec::new(),
             plug: None,
         }
     }
@@ -187,6 +190,7 @@ impl Brokers {
         };
         let thread = BrokerThread::start(start, self.reports.clone())?;
         member.started(self.runs, thread);
+        self.launched.push(id);
         Ok(())
     }
 
@@ -331,6 +335,11 @@ impl Brokers {
     /// Commands that ended since the last call.
     pub fn take_concluded(&mut self) -> Vec<Concluded> {
         std::mem::take(&mut self.concluded)
+    }
+
+    /// The brokers that were started since the last call. Their ports accept connections before they are ready.
+    pub fn take_launched(&mut self) -> Vec<BrokerId> {
+        std::mem::take(&mut self.launched)
     }
 
     /// What happened to brokers since the last call, besides what they say themselves, and to all of them together.
