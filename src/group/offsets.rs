@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::classic::ClassicState;
+use super::classic::{CONSUMER, ClassicState};
 use super::commit_rules::CommitAs;
 use super::kind::{Group, GroupKind};
 use super::record::Record;
@@ -248,11 +248,13 @@ impl Shard {
     ) -> Result<Vec<Result<(), Refusal>>, Refusal> {
         let found = self.groups.get(group).ok_or(Refusal::GroupNotFound)?;
         let subscribed = found.subscribed();
-        // Members that do not say what they read may read anything.
-        let subscribed = subscribed.ok_or(Refusal::NonEmptyGroup)?;
+        if subscribed.is_none() && !found.has_consumers() {
+            return Err(Refusal::NonEmptyGroup);
+        }
         let mut results = Vec::with_capacity(named.len());
         for (topic, partition) in named {
-            if subscribed.contains(topic) {
+            // Consumers that do not say what they read may read anything.
+            if subscribed.as_ref().is_none_or(|read| read.contains(topic)) {
                 results.push(Err(Refusal::SubscribedToTopic));
                 continue;
             }
@@ -365,6 +367,14 @@ impl Group {
             }
             (ClassicState::Empty | ClassicState::Stable, _) => subscribed(),
             _ => Expiry::Never,
+        }
+    }
+
+    /// Whether its members are consumers, as opposed to Connect's workers, for example.
+    fn has_consumers(&self) -> bool {
+        match &self.kind {
+            GroupKind::Classic(classic) => classic.protocol_type() == Some(CONSUMER),
+            GroupKind::Consumer(_) => true,
         }
     }
 

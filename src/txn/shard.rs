@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::transaction::{NO_TIMEOUT, Partitions, Producer, Transaction, TransactionState};
+use super::transaction::{
+    LAST_EPOCH, NO_TIMEOUT, Partitions, Producer, Transaction, TransactionState,
+};
 use super::turn::{Caller, News, Turn};
 use super::{BUMPS_EPOCHS, Record, Refusal};
 use crate::ids::{ProducerEpoch, ProducerId, Time};
@@ -461,7 +463,7 @@ fn judge_end(known: &Transaction, by: Producer, commits: bool) -> Result<Ended, 
         // It heard the answer, and is ahead of the markers.
         return Err(Refusal::StillEnding);
     }
-    let repeats_last = known.previous_id == by.id && by.is_exhausted() && current.epoch.0 == 0;
+    let repeats_last = known.previous_id == by.id && by.epoch == LAST_EPOCH && current.epoch.0 == 0;
     let repeats = by.epoch.0.checked_add(1) == Some(current.epoch.0) || repeats_last;
     if current.id != by.id && !repeats_last {
         return Err(Refusal::NotItsProducer);

@@ -7,7 +7,7 @@ use crate::ids::{ProducerEpoch, ProducerId, Time};
 use crate::plants::{Plant, planted};
 
 /// No producer is given a later epoch: the one after it is for fencing.
-const LAST_EPOCH: ProducerEpoch = ProducerEpoch(i16::MAX - 1);
+pub(super) const LAST_EPOCH: ProducerEpoch = ProducerEpoch(i16::MAX - 1);
 /// Of a transaction that has not begun.
 pub(super) const NEVER: i64 = -1;
 /// The timeout of a transaction that somebody else decides about (KIP-939): it has none.

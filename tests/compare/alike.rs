@@ -82,7 +82,7 @@ impl Names {
 
     /// An answer with names in place of this server's values, its unordered arrays in a fixed order.
     pub fn take_out(&mut self, answer: &Value) -> Value {
-        let sorted = self.sorted("", answer);
+        let sorted = self.sorted("", &each_topic_once(answer));
         self.named("", &sorted)
     }
 
@@ -188,6 +188,24 @@ impl Names {
         self.known.push((actual.to_owned(), name.clone()));
         name
     }
+}
+
+/// A Fetch answer with one entry per topic. Apache Kafka lists unknown partitions last, so their topic may appear again.
+fn each_topic_once(answer: &Value) -> Value {
+    let mut answer = answer.clone();
+    let Some(topics) = answer.get_mut("responses").and_then(Value::as_array_mut) else {
+        return answer;
+    };
+    let same = |a: &Value, b: &Value| a["topic"] == b["topic"] && a["topic_id"] == b["topic_id"];
+    for topic in std::mem::take(topics) {
+        let earlier = topics.iter_mut().find(|earlier| same(earlier, &topic));
+        let earlier = earlier.and_then(|earlier| earlier.get_mut("partitions")?.as_array_mut());
+        match (earlier, topic["partitions"].as_array()) {
+            (Some(earlier), Some(more)) => earlier.extend_from_slice(more),
+            _ => topics.push(topic),
+        }
+    }
+    answer
 }
 
 /// Also when records were written that say nothing else: retention deletes what is old.

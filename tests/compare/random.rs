@@ -350,10 +350,7 @@ pub fn sequence(seed: u64) -> Sequence {
         keep_one_batch_per_partition(&mut request.body);
         fence_no_coordinator(&mut request.body);
         leave_kafka_usable(&mut request.body);
-        if *name == "DescribeProducers" {
-            // A known difference that no line of `docs/differences.md` could excuse by itself.
-            keep_first_of_each_name(request.body.get_mut("topics"));
-        }
+        avoid_known_differences(&mut request, &steps);
         steps.push(Step {
             client: ["a", "b"].choose(&mut dice).expect("two").to_string(),
             act: Act::Ask(request),
@@ -363,6 +360,35 @@ pub fn sequence(seed: u64) -> Sequence {
         name: format!("seed {seed}"),
         steps,
     }
+}
+
+/// Leaves out what `docs/differences.md` lists under "In behaviour". A line that excused it would excuse mistakes, too.
+fn avoid_known_differences(request: &mut Request, before: &[Step]) {
+    let deletes =
+        |step: &Step| matches!(&step.act, Act::Ask(asked) if asked.api.name == "DeleteRecords");
+    let body = &mut request.body;
+    let no_member = body["generation_id"] == -1 || body["generation_id_or_member_epoch"] == -1;
+    match request.api.name.as_str() {
+        "DescribeProducers" => keep_first_of_each_name(body.get_mut("topics")),
+        "ListOffsets" if before.iter().any(deletes) => {
+            for partition in partitions(body).filter(|partition| partition["timestamp"] == -3) {
+                partition["timestamp"] = json!(-1);
+            }
+        }
+        // Before version 3, TxnOffsetCommit names no generation.
+        "OffsetCommit" | "TxnOffsetCommit" if no_member || request.version < 3 => {
+            for partition in partitions(body).filter(|one| one["committed_metadata"].is_object()) {
+                partition["committed_metadata"] = json!("m");
+            }
+        }
+        _ => {}
+    }
+}
+
+/// The partitions of all topics that a request names.
+fn partitions(body: &mut Value) -> impl Iterator<Item = &mut Value> {
+    let topics = body["topics"].as_array_mut().into_iter().flatten();
+    topics.flat_map(|topic| topic["partitions"].as_array_mut().into_iter().flatten())
 }
 
 /// Of two batches for one partition, Apache Kafka may store one and answer with the other's error (`docs/differences.md`).

@@ -24,6 +24,7 @@ const NONE_IS_DUE: Duration = Duration::from_millis(200);
 /// Settings both get, so that they differ in nothing but themselves.
 const SETTINGS: &[&str] = &[
     "group.initial.rebalance.delay.ms=0",
+    "group.consumer.assignment.interval.ms=0",
     "num.partitions=1",
     "offsets.topic.replication.factor=1",
     "transaction.state.log.replication.factor=1",

@@ -62,6 +62,13 @@ pub(super) fn answer_incremental(
     check_entries(request.resources.len())?;
     let named = |r: &AlterConfigsResource| (r.resource_type, r.resource_name.clone());
     let repeated = repeated(request.resources.iter().map(named));
+    // As in Kafka, an unknown operation fails every resource, unless its own is refused before its operations are read.
+    let read = request.resources.iter().filter(|resource| {
+        !repeated.contains_key(&named(resource))
+            && resource_named(resource.resource_type, &resource.resource_name).is_ok()
+    });
+    let mut operations = read.flat_map(|resource| &resource.configs);
+    let known = operations.try_for_each(|config| config_op(config.config_operation).map(drop));
     let mut response = IncrementalAlterConfigsResponse::default();
     for resource in request.resources {
         let name = (resource.resource_type, resource.resource_name);
@@ -72,7 +79,8 @@ pub(super) fn answer_incremental(
                 value: config.value,
             })
         });
-        let wish = changes.collect::<Result<_, Refusal>>().map(Wish::Change);
+        let changes = known.clone().and_then(|()| changes.collect());
+        let wish = changes.map(Wish::Change);
         let (error_code, error_message) =
             broker.alter_asked(asked, &name, &repeated, wish, request.validate_only);
         response.responses.push(AlterConfigsResourceResponse {

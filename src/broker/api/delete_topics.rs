@@ -39,7 +39,9 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     let mut left = broker.named_twice(&topics);
     let mut seen = BTreeSet::new();
     for topic in topics {
-        if !seen.insert((topic.name.clone(), topic.topic_id)) {
+        // An entry with both name and id, or with neither, is refused each time.
+        let names_one = topic.name.is_some() == (topic.topic_id == TopicId::ZERO);
+        if names_one && !seen.insert((topic.name.clone(), topic.topic_id)) {
             continue;
         }
         if let Err(late) = check_in_time(request.timeout_ms) {

@@ -42,7 +42,11 @@ pub fn alter_configs(
     resource: &Resource,
     changes: &[ConfigChange],
 ) -> Result<Vec<Record>, Refusal> {
-    let now = configs_now(facts, resource)?;
+    // Apache Kafka edits lists before it looks at the name of a topic or group.
+    let now = configs_now(facts, resource).map_err(|refusal| match resource {
+        Resource::Broker(_) => refusal,
+        _ => check_lists(resource, changes).err().unwrap_or(refusal),
+    })?;
     let wanted = changed(facts, resource, &now, changes)?;
     check_known(facts, resource)?;
     let records = differences(&now, &wanted, resource);
@@ -240,6 +244,14 @@ fn changed(
     }
     check_all(facts, resource, &wanted)?;
     Ok(wanted)
+}
+
+/// Refuses to append to, or subtract from, a configuration that is no list.
+fn check_lists(resource: &Resource, changes: &[ConfigChange]) -> Result<(), Refusal> {
+    let edits = |change: &&ConfigChange| matches!(change.op, ConfigOp::Append | ConfigOp::Subtract);
+    changes.iter().filter(edits).try_for_each(|change| {
+        check_is_list(&change.name, change.op, changeable(resource, &change.name)?)
+    })
 }
 
 fn check_is_list(name: &str, op: ConfigOp, rules: Changeable) -> Result<(), Refusal> {
