@@ -29,6 +29,12 @@ impl ClassicGroup {
     }
 
     fn leave_one(&mut self, scope: &mut Scope, leaver: &Leaver) -> Result<(), Refusal> {
+        if self.pending.remove(&leaver.member_id).is_some() {
+            scope.forget(&Alarm::Pending(leaver.member_id.clone()));
+            let why = "a member left before it had joined".to_owned();
+            self.rebalance_or_empty(scope, with_reason(why, leaver.reason.as_deref()));
+            return Ok(());
+        }
         let id = match &leaver.instance {
             Some(instance) => {
                 let current = self.by_instance(instance).ok_or(Refusal::UnknownMember)?;
@@ -41,11 +47,6 @@ impl ClassicGroup {
             }
             None => leaver.member_id.clone(),
         };
-        if self.pending.remove(&id).is_some() {
-            scope.forget(&Alarm::Pending(id));
-            self.complete_join_if_all(scope);
-            return Ok(());
-        }
         self.known(&id, None)?;
         let why = format!("{} left", self.called(&id));
         self.drop_member(scope, &id, Refusal::UnknownMember);

@@ -91,7 +91,7 @@ impl Shard {
 
     /// Whether a member may be told what its group has committed; who is no member may always.
     pub fn may_fetch(&self, group: &str, member: Option<&str>, epoch: i32) -> Result<(), Refusal> {
-        let stranger = member.is_none_or(str::is_empty) && epoch < 0;
+        let stranger = member.is_none() && epoch < 0;
         match self.consumer(group) {
             Some(consumer) if !stranger => consumer.is_in(member.unwrap_or_default(), epoch),
             _ => Ok(()),

@@ -185,11 +185,6 @@ impl Shard {
         for leaver in leavers {
             let found = self.consumer(name).ok_or(Refusal::UnknownMember);
             let found = found.and_then(|group| group.leaver(leaver));
-            // Who is named twice has left once.
-            let found = match found {
-                Ok(id) if going.contains(&id) => Err(Refusal::UnknownMember),
-                other => other,
-            };
             results.push(found.map(|id| {
                 going.insert(id);
             }));

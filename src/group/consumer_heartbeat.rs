@@ -7,7 +7,7 @@ use super::after;
 use super::alarms::Alarm;
 use super::assignor::Assignor;
 use super::consumer::{AWAY, ConsumerGroup, ConsumerMember};
-use super::consumer_reconcile::{Target, reconcile};
+use super::consumer_reconcile::{Target, reconcile, revoke_unsubscribed};
 use super::consumer_record::{About, ConsumerPart, Current, MemberState};
 use super::kind::GroupKind;
 use super::partitions::Partitions;
@@ -208,7 +208,8 @@ impl Shard {
         }
         let group = self.consumer(name);
         let known = group.is_some_and(|group| group.members().contains_key(id));
-        let first = group.is_none_or(|group| group.epoch() == 0);
+        let first = group.is_some_and(|group| group.epoch() == 0);
+        let assignor = self.preferred_assignor(name);
         let same = about == seat.before.about;
         let resubscribed =
             about.topics != seat.before.about.topics || about.pattern != seat.before.about.pattern;
@@ -217,11 +218,21 @@ impl Shard {
             let (id, about) = (id.clone(), Some(about));
             self.write_part(turn, name, ConsumerPart::Member { id, about });
         }
-        match known {
-            false => Some(format!("{who} joins")),
-            true if resubscribed => Some(format!("{who} has another subscription")),
-            true => first.then(|| format!("{who} joins")),
+        if first || (resubscribed && !known) {
+            Some(format!("{who} joins"))
+        } else if resubscribed {
+            Some(format!("{who} has another subscription"))
+        } else {
+            let preferred = self.preferred_assignor(name);
+            (preferred != assignor)
+                .then(|| format!("{who} prefers the {} assignor", preferred.name()))
         }
+    }
+
+    /// The assignor that the members of a group prefer.
+    fn preferred_assignor(&self, name: &str) -> Assignor {
+        let none = ConsumerGroup::default();
+        self.assignor_of(self.consumer(name).unwrap_or(&none))
     }
 
     /// A static member is back under another member id (KIP-345): it gets what the one before had.
@@ -265,7 +276,15 @@ impl Shard {
             partitions: kept.targets.get(id).unwrap_or(&nothing),
         };
         let is_free = |topic, index| !kept.owners.contains_key(&(topic, index));
-        let next = reconcile(&member.current, &target, is_free, owned);
+        let mut next = reconcile(&member.current, &target, is_free, owned);
+        if next.state == MemberState::UnrevokedPartitions {
+            let names = group.subscription(member);
+            // The partitions of a deleted topic go with the next target.
+            let topic = |id| caller.topics.topic(id);
+            next = revoke_unsubscribed(next, |id| {
+                topic(id).is_none_or(|t| names.contains(&*t.name))
+            });
+        }
         let changed = next != member.current;
         let timeout_ms = member.about.rebalance_timeout_ms;
         let is_classic = member.is_classic();

@@ -22,20 +22,19 @@ pub(super) fn reconcile(
     owned: Option<&Partitions>,
 ) -> Current {
     let still_owns = |revoking: &Partitions| owned.is_none_or(|owned| owned.overlaps(revoking));
-    let epoch = match current.state {
-        MemberState::Stable if current.epoch == target.epoch => return current.clone(),
-        MemberState::UnrevokedPartitions if still_owns(&current.revoking) => {
-            return current.clone();
-        }
-        // It did what its epoch asked of it. The target may be further on by now.
-        MemberState::UnrevokedPartitions => current.epoch + 1,
-        MemberState::Stable | MemberState::UnreleasedPartitions => current.epoch,
+    let waits = match current.state {
+        MemberState::Stable => current.epoch == target.epoch,
+        MemberState::UnrevokedPartitions => still_owns(&current.revoking),
+        MemberState::UnreleasedPartitions => false,
     };
+    if waits {
+        return current.clone();
+    }
     let mut assigned = current.assigned.in_both(target.partitions);
     let revoking = current.assigned.without(&assigned);
     if !revoking.is_empty() && still_owns(&revoking) {
         let next = Current {
-            epoch,
+            epoch: current.epoch,
             previous_epoch: current.epoch,
             state: MemberState::UnrevokedPartitions,
             assigned,
@@ -46,7 +45,8 @@ pub(super) fn reconcile(
     }
     let mut state = MemberState::Stable;
     for (topic, index) in target.partitions.without(&assigned).iter() {
-        if is_free(topic, index) {
+        // The target may give back what the member has just revoked.
+        if is_free(topic, index) || current.revoking.contains(topic, index) {
             assigned.insert(topic, index)
         } else {
             state = MemberState::UnreleasedPartitions
@@ -60,7 +60,26 @@ pub(super) fn reconcile(
         revoking: Partitions::default(),
         since: Since::new(),
     };
-    next.dated(&current.since, target.epoch)
+    let mut since = current.since.clone();
+    since.retain(|(topic, index), _| !current.revoking.contains(*topic, *index));
+    next.dated(&since, target.epoch)
+}
+
+/// A member that is still revoking partitions also revokes those of the topics that it has unsubscribed from meanwhile.
+pub(super) fn revoke_unsubscribed(
+    mut current: Current,
+    is_subscribed: impl Fn(TopicId) -> bool,
+) -> Current {
+    let assigned = current.assigned.iter();
+    let unsubscribed: Partitions = assigned
+        .filter(|(topic, _)| !is_subscribed(*topic))
+        .collect();
+    for (topic, index) in unsubscribed.iter() {
+        current.assigned.remove(topic, index);
+        current.revoking.insert(topic, index);
+        current.previous_epoch = current.epoch;
+    }
+    current
 }
 
 #[cfg(test)]
@@ -151,6 +170,14 @@ mod tests {
     }
 
     #[test]
+    fn a_member_that_unsubscribes_while_it_revokes_gives_up_the_rest_too() {
+        let asked = gives_up(3, &[1], &[2]);
+        assert_eq!(revoke_unsubscribed(asked.clone(), |_| true), asked);
+        let next = revoke_unsubscribed(asked, |_| false);
+        assert_eq!((next.assigned, next.revoking), (set(&[]), set(&[1, 2])));
+    }
+
+    #[test]
     fn a_member_stays_in_its_epoch_and_gets_nothing_until_it_says_that_it_gave_up_the_rest() {
         let (has, target): (&[i32], &[i32]) = (&[1, 2], &[1, 3]);
         let asked = gives_up(3, &[1], &[2]);
@@ -164,11 +191,12 @@ mod tests {
                 (asked.clone(), target, &[3], Some(&[1]), stable(4, &[1, 3])),
             ],
         );
-        // The target has moved on meanwhile: one epoch on, and more to give up.
+        // The target has moved on meanwhile: there is more to give up, or the partition comes back.
         check(
             5,
             &[
-                (asked.clone(), &[], &[], Some(&[1]), gives_up(4, &[], &[1])),
+                (asked.clone(), &[], &[], Some(&[1]), gives_up(3, &[], &[1])),
+                (asked.clone(), has, &[], Some(&[1]), stable(5, has)),
                 (waits(4, &[1]), &[], &[], None, gives_up(4, &[], &[1])),
             ],
         );

@@ -129,6 +129,11 @@ pub struct Current {
 pub type Since = BTreeMap<(TopicId, i32), i32>;
 
 impl Current {
+    /// What the member is assigned, and what it has not revoked yet.
+    pub fn owned(&self) -> Partitions {
+        self.assigned.iter().chain(self.revoking.iter()).collect()
+    }
+
     /// Notes since when it has what it has: what it had `before`, since then.
     #[must_use]
     pub(super) fn dated(mut self, before: &Since, epoch: i32) -> Current {

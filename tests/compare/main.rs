@@ -2,6 +2,7 @@
 //!
 //!     make compare                  the written sequences, then random ones for MINUTES=3
 //!     make compare ARGS=fixed       the written sequences alone
+//!     make compare ARGS=random      the random ones alone
 //!     make compare ARGS=groups      only files or sequences whose name contains one of these words
 //!     make compare ARGS=1797700000  the random sequence of this seed
 //!     make compare ARGS="show FILE" a file with sequences of your own, and what Apache Kafka answers to them
@@ -27,6 +28,7 @@ mod protocol;
 mod random;
 mod sequence;
 mod servers;
+mod themes;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -159,6 +161,7 @@ fn settled(
 #[derive(Default)]
 struct Wanted {
     fixed: bool,
+    random: bool,
     show: bool,
     /// Sequences in files of the caller's.
     files: Vec<PathBuf>,
@@ -172,6 +175,7 @@ impl Wanted {
         for word in std::env::args().skip(1) {
             match word.as_str() {
                 "fixed" => wanted.fixed = true,
+                "random" => wanted.random = true,
                 "show" => wanted.show = true,
                 path if Path::new(path).is_file() => wanted.files.push(path.into()),
                 number if number.parse::<u64>().is_ok() => wanted.seed = number.parse().ok(),
@@ -252,7 +256,7 @@ fn written(wanted: &Wanted) -> Vec<(String, Sequence)> {
             name.contains(word.as_str()) || sequence.name.contains(word)
         };
         let asked_for = |sequence: &Sequence| {
-            wanted.all()
+            (wanted.all() && !wanted.random)
                 || wanted.files.contains(file)
                 || wanted.words.iter().any(|word| called(word, sequence))
         };

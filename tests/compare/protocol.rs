@@ -216,8 +216,10 @@ fn opaque(value: &Value) -> Option<Bytes> {
     }
 }
 
+/// A name such as `producer#2` that no answer has had becomes a number that no server gives out.
 fn number(value: &Value) -> i64 {
-    value.as_i64().unwrap_or_default()
+    let unknown = if value.is_string() { 1_999_999_999 } else { 0 };
+    value.as_i64().unwrap_or(unknown)
 }
 
 /// What the protocol has a field say that nobody set.

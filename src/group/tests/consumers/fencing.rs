@@ -169,6 +169,7 @@ fn only_members_in_their_epoch_commit_and_fetch() {
     assert_eq!(world.commit_as(old), Err(Refusal::OldVersion));
     let may = |world: &World, member, epoch| world.shard.may_fetch("g", member, epoch);
     assert_eq!(may(&world, None, -1), Ok(()));
+    assert_eq!(may(&world, Some(""), -1), Err(Refusal::UnknownMember));
     assert_eq!(may(&world, Some("a"), a.epoch), Ok(()));
     assert_eq!(
         may(&world, Some("a"), a.epoch - 1),

@@ -146,12 +146,7 @@ fn leave_group_takes_out_members_of_the_new_protocol_by_their_id_too() {
         leaver("b", Some("one")),
     ];
     let left = world.on_shard(|shard, caller| shard.leave(caller, "g", &leavers));
-    let results = vec![
-        Ok(()),
-        Err(Refusal::UnknownMember),
-        Err(Refusal::FencedInstance),
-        Ok(()),
-    ];
+    let results = vec![Ok(()), Ok(()), Err(Refusal::FencedInstance), Ok(())];
     assert_eq!(left, Reply::Left(results));
     assert_eq!(world.state(), "Empty");
 }
