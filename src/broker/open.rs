@@ -180,16 +180,28 @@ impl Broker {
         }
         // On a disk that refuses writes nothing new was committed, and everything in the log still applies.
         self.apply_committed(now);
-        self.know_itself(now);
+        let own = self.node.image.broker(self.node.config.id);
+        if own.is_some_and(|own| own.incarnation == self.control.registration.incarnation) {
+            self.sync_leader_epochs(now);
+        } else {
+            self.know_itself(now);
+        }
+    }
+
+    /// A lone broker's registration raises its leader epochs, and is synced before a batch carries them. If a power loss kept
+    /// such a batch and took the registration, the epochs in its log could go backwards.
+    fn sync_leader_epochs(&mut self, now: Time) {
+        let has_topics = self.node.image.topics_by_name().next().is_some();
+        if has_topics && self.node.config.durability != Durability::Memory {
+            let log = self.control.metadata_log.log_mut();
+            let synced = log.sync_now(&mut *self.node.disk);
+            self.on_metadata_synced(now, &synced.map_err(|error| error.to_string()));
+        }
     }
 
     /// A lone broker that could not write its registration is in its own image all the same: clients must find it.
     fn know_itself(&mut self, now: Time) {
         let before = self.node.image.broker(self.node.config.id);
-        let incarnation = self.control.registration.incarnation;
-        if before.is_some_and(|before| before.incarnation == incarnation) {
-            return;
-        }
         let itself = Record::RegisterBroker(BrokerImage {
             id: self.node.config.id,
             incarnation: before.map_or_else(Default::default, |before| before.incarnation),

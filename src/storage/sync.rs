@@ -114,7 +114,7 @@ impl Log {
         }
     }
 
-    /// Syncs everything now, on this thread: at a clean stop, and in tests.
+    /// Syncs everything now, on this thread. Only for rare moments, such as a start or a clean stop.
     pub fn sync_now(&mut self, disk: &mut dyn Disk) -> Result<(), StorageError> {
         self.check_writable()?;
         // An unanswered sync proves nothing yet: its files are synced here once more.

@@ -1,6 +1,6 @@
 //! What a power loss undoes: a decision that was not synced, and everything that followed from it.
 
-use klar::inspect::Durability;
+use klar::inspect::{Durability, Focus};
 use klar::wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
@@ -30,6 +30,29 @@ fn lose_power(rig: Rig, seed: u64) -> Rig {
 fn holds_directory(rig: &Rig) -> bool {
     let paths = rig.disk.paths();
     paths.iter().any(|path| path.starts_with("/d/broker-1/t-0"))
+}
+
+/// Found by `klar sim`: a later start led in an earlier epoch than the log had.
+#[test]
+fn the_leader_epoch_of_a_start_survives_a_power_loss() {
+    let epoch = |rig: &mut Rig| {
+        let picture = rig.broker.picture(rig.now, &Focus::default());
+        picture.topics[0].partitions[0].leader_epoch
+    };
+    for seed in 0..SEEDS {
+        let mut rig = synced(&[], &["a"]).restart(false);
+        let before = epoch(&mut rig);
+        assert!(epoch(&mut lose_power(rig, seed)) > before, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_restarted_broker_syncs_records_without_a_further_decision() {
+    let mut rig = Rig::with(Durability::Batch, &[]);
+    rig.create("t", 1, &[]);
+    rig.produce("t", 0, &["a"]);
+    let mut rig = rig.restart(false);
+    assert_eq!(rig.produce("t", 0, &["b"]), (0, 1));
 }
 
 /// Found by `klar sim`: the topic came back without its records, and others took their offsets.
