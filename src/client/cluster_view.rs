@@ -1,6 +1,6 @@
 //! What a client knows of a cluster from Metadata answers: brokers, and who leads which partition.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Address;
 use crate::ids::{BrokerId, LeaderEpoch, PartitionIndex, TopicId};
@@ -36,9 +36,6 @@ pub struct PartitionView {
 impl ClusterView {
     /// Takes in one answer. Topics it does not mention stay as they were, or are gone if it was asked for all.
     pub(super) fn apply(&mut self, answer: &MetadataResponse, all: bool) {
-        if all {
-            self.topics.clear();
-        }
         self.brokers = answer
             .brokers
             .iter()
@@ -51,8 +48,17 @@ impl ClusterView {
         self.controller = (answer.controller_id >= 0).then_some(BrokerId(answer.controller_id));
         for topic in &answer.topics {
             if let Some(name) = &topic.name {
-                self.topics.insert(name.clone(), TopicView::new(topic));
+                let mut view = TopicView::new(topic);
+                if let Some(known) = self.topics.get(name) {
+                    view.keep_newer_leaders(known);
+                }
+                self.topics.insert(name.clone(), view);
             }
+        }
+        if all {
+            let names = answer.topics.iter().filter_map(|topic| topic.name.as_ref());
+            let names: BTreeSet<&String> = names.collect();
+            self.topics.retain(|name, _| names.contains(name));
         }
     }
 
@@ -103,6 +109,57 @@ impl TopicView {
             error: topic.error_code,
             internal: topic.is_internal,
             partitions,
+        }
+    }
+
+    /// Ignores leaders of earlier epochs than those already known (KIP-320). A broker that is cut off still names itself, and
+    /// would answer a consumer beyond its log end with OFFSET_OUT_OF_RANGE.
+    fn keep_newer_leaders(&mut self, known: &TopicView) {
+        if self.id != known.id || self.id == TopicId::ZERO {
+            return;
+        }
+        for (partition, known) in self.partitions.iter_mut().zip(&known.partitions) {
+            if (LeaderEpoch(0)..known.leader_epoch).contains(&partition.leader_epoch) {
+                *partition = *known;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wire::messages::metadata::MetadataResponsePartition;
+
+    fn answer(id: u8, leader_id: i32, leader_epoch: i32) -> MetadataResponse {
+        let partition = MetadataResponsePartition {
+            leader_id,
+            leader_epoch,
+            ..MetadataResponsePartition::default()
+        };
+        let topic = MetadataResponseTopic {
+            name: Some("t".to_owned()),
+            topic_id: TopicId([id; 16]),
+            partitions: vec![partition],
+            ..MetadataResponseTopic::default()
+        };
+        MetadataResponse {
+            topics: vec![topic],
+            ..MetadataResponse::default()
+        }
+    }
+
+    #[test]
+    fn kip_320_a_leader_of_an_earlier_epoch_is_ignored() {
+        // After broker 1 in epoch 5 of topic id 1: the next answer's topic id and epoch, and who leads then.
+        for (id, epoch, leader) in [(1, 4, 1), (1, 5, 2), (1, 6, 2), (1, -1, 2), (2, 0, 2)] {
+            for all in [false, true] {
+                let mut view = ClusterView::default();
+                view.apply(&answer(1, 1, 5), all);
+                view.apply(&answer(id, 2, epoch), all);
+                let found = view.leader("t", PartitionIndex(0));
+                assert_eq!(found, Some(BrokerId(leader)), "id {id}, epoch {epoch}");
+            }
         }
     }
 }

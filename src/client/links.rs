@@ -128,6 +128,8 @@ struct Refresh {
     due: Option<Time>,
     under_way: bool,
     failures: u32,
+    /// The last request named topics by id.
+    by_id: bool,
 }
 
 impl Links {
@@ -144,6 +146,7 @@ impl Links {
                 due: Some(Time(i64::MIN)),
                 under_way: false,
                 failures: 0,
+                by_id: false,
             },
             metadata_max_age_ms: METADATA_MAX_AGE_MS,
             wanted_ids: BTreeSet::new(),
@@ -292,6 +295,11 @@ impl Links {
             self.refresh.due = Some(now);
             self.refresh.failures = 0;
         }
+    }
+
+    /// Stops asking for topics by id. One that was deleted would never become known.
+    pub fn forget_topic_ids(&mut self) {
+        self.wanted_ids.clear();
     }
 
     /// Asks for all topics from now on.
@@ -521,10 +529,14 @@ impl Links {
             topic_id: *id,
             name: None,
         };
-        let mut topics: Vec<_> = self.wanted.iter().map(topic).collect();
-        if version >= FIRST_METADATA_BY_ID {
-            topics.extend(self.wanted_ids.iter().map(by_id));
-        }
+        // Brokers ignore the names in a request that has ids, so the two take turns.
+        let has_ids = !self.wanted_ids.is_empty() && !self.wants_all;
+        self.refresh.by_id = has_ids && version >= FIRST_METADATA_BY_ID && !self.refresh.by_id;
+        let topics = if self.refresh.by_id {
+            self.wanted_ids.iter().map(by_id).collect()
+        } else {
+            self.wanted.iter().map(topic).collect()
+        };
         let request = MetadataRequest {
             topics: Some(topics).filter(|_| !self.wants_all),
             allow_auto_topic_creation: self.config.create_topics,
@@ -547,8 +559,12 @@ impl Links {
         self.cluster.apply(&answer, self.wants_all);
         let known: BTreeSet<TopicId> = self.cluster.topics.values().map(|t| t.id).collect();
         self.wanted_ids.retain(|id| !known.contains(id));
-        self.metadata_answers += 1;
         self.refresh.under_way = false;
+        if self.refresh.by_id {
+            self.refresh.due = Some(now);
+            return;
+        }
+        self.metadata_answers += 1;
         if self.is_complete() {
             self.refresh.failures = 0;
             self.refresh.due = Some(now.plus_ms(self.metadata_max_age_ms));

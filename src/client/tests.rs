@@ -218,7 +218,12 @@ impl Scripted {
                 .or_else(|| Some(self.name_of(String::new(), t.topic_id)))
         };
         let wanted: Vec<String> = match request.topics {
-            Some(topics) => topics.into_iter().filter_map(name).collect(),
+            Some(mut topics) => {
+                // As Kafka does, it ignores the names in a request that has ids.
+                let by_id = topics.iter().any(|topic| topic.name.is_none());
+                topics.retain(|topic| topic.name.is_none() == by_id);
+                topics.into_iter().filter_map(name).collect()
+            }
             None => all(),
         };
         let answer = metadata::MetadataResponse {

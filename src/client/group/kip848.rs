@@ -272,6 +272,7 @@ impl GroupConsumer {
             // A release that is under way was for another assignment.
             self.cancel_release();
         }
+        self.links_mut().forget_topic_ids();
         self.modern.target = Some(target);
         self.modern.unacknowledged = true;
     }

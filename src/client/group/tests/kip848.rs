@@ -197,6 +197,21 @@ fn the_coordinator_matches_the_pattern_and_names_come_by_id() {
 }
 
 #[test]
+fn an_id_that_never_gets_a_name_holds_up_no_other_topic() {
+    let mut stage = stage();
+    stage.add(config("a"));
+    stage.until("all is read", |s| all_read(s) == 40);
+    stage.cluster.add_partitions("t", 1);
+    let (now, deleted) = (stage.now, crate::ids::TopicId([0xee; 16]));
+    let member = stage.seats[0].member.as_mut().unwrap();
+    member.links_mut().want_topic_id(now, deleted);
+    stage.until("it knows of the fifth partition", |s| {
+        let member = s.seats[0].member.as_ref().unwrap();
+        member.cluster().topics["t"].partitions.len() == 5
+    });
+}
+
+#[test]
 fn an_error_that_does_not_pass_ends_the_member() {
     for error in [
         ErrorCode::UnsupportedAssignor,
