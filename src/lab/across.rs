@@ -12,7 +12,7 @@ use super::in_sync;
 use super::schedule::Schedule;
 use super::seat::Seat;
 use crate::broker::BrokerPicture;
-use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
+use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time, TopicId};
 use crate::inspect::{Focus, TopicSnapshot};
 use crate::storage::{Disk, MemoryDisk};
 use crate::wire::records::batches;
@@ -26,8 +26,8 @@ pub(super) type Partition = (String, PartitionIndex);
 /// What was seen so far.
 #[derive(Default)]
 pub(super) struct Across {
-    /// E1: who led a partition in an epoch.
-    leaders: BTreeMap<(Partition, LeaderEpoch), BrokerId>,
+    /// E1: who led a partition in an epoch. A topic whose creation a lone broker lost is created again, with another id.
+    leaders: BTreeMap<(TopicId, PartitionIndex, LeaderEpoch), BrokerId>,
     /// H2: the highest high watermark any leader had, in which epoch.
     highest: BTreeMap<Partition, (Offset, LeaderEpoch)>,
     /// H1: the high watermark of a leader, by incarnation and epoch.
@@ -43,6 +43,7 @@ pub(super) type Broken = (&'static str, String);
 
 /// What one broker says of one partition it leads.
 struct Claim {
+    topic: TopicId,
     broker: BrokerId,
     incarnation: u32,
     epoch: LeaderEpoch,
@@ -90,6 +91,7 @@ impl Across {
             let quorum = &picture.quorum;
             if quorum.leader == Some(*id) && has_company(*id, picture) {
                 claims.entry(metadata()).or_default().push(Claim {
+                    topic: TopicId::ZERO,
                     broker: *id,
                     incarnation: *incarnation,
                     epoch: quorum.epoch,
@@ -107,6 +109,7 @@ impl Across {
                     }
                     let name = (topic.name.clone(), partition.index);
                     claims.entry(name).or_default().push(Claim {
+                        topic: topic.id,
                         broker: *id,
                         incarnation: *incarnation,
                         epoch: partition.leader_epoch,
@@ -134,7 +137,7 @@ impl Across {
                 high_watermark,
                 ..
             } = claim;
-            let key = (partition.clone(), *epoch);
+            let key = (claim.topic, partition.1, *epoch);
             let leader = *self.leaders.entry(key).or_insert(*broker);
             if leader != *broker {
                 let what =
@@ -404,6 +407,7 @@ mod tests {
 
     fn claim(broker: i32, epoch: i32, high_watermark: i64, log_end: i64) -> Claim {
         Claim {
+            topic: TopicId::ZERO,
             broker: BrokerId(broker),
             incarnation: 1,
             epoch: LeaderEpoch(epoch),

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::checker::{Anomaly, AnomalyKind, Promise};
-use super::history::{History, Place, Poll};
+use super::history::{Ended, History, Place, Poll, Sent};
 use crate::ids::Offset;
 
 /// Anomalies of one kind that are told.
@@ -161,8 +161,16 @@ impl<'a> Check<'a> {
         });
         let doubtful: BTreeSet<_> = doubtful.flat_map(|told| &told.transformed).collect();
         let first = transactions.source.as_deref();
+        // A record without an answer, as with acks=0, may arrive while the last readers read.
+        let unanswered = |sent: &&Sent| matches!(sent.ended, Some((_, _, Ended::Unknown)));
+        let unanswered: BTreeSet<u64> = history
+            .sent
+            .iter()
+            .filter(unanswered)
+            .map(|sent| sent.value)
+            .collect();
         let mut missed = Vec::new();
-        for value in &self.shown {
+        for value in self.shown.difference(&unanswered) {
             let place = self.there.get(value).map(|place| usize::from(place.0));
             let topic = place.map(|place| history.places[place].0.as_str());
             if topic != first || transactions.is_made(*value) {

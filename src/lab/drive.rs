@@ -2,6 +2,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use super::across::Partition;
 use super::connections::Return;
 use super::deliver::unframe;
 use super::dice::between;
@@ -11,7 +12,7 @@ use super::world::{Happening, SyncWork, World, panic_message};
 use crate::broker::effect::Effect;
 use crate::broker::{Broker, STOPS_ITSELF};
 use crate::ids::{BrokerId, Time};
-use crate::inspect::EventKind;
+use crate::inspect::{Durability, EventKind};
 use crate::storage::Cleaning;
 
 /// What coordinators of groups write.
@@ -136,19 +137,41 @@ impl World {
             }
             EventKind::LeaderElected {
                 topic,
+                partition,
                 unclean: true,
                 ..
-            } => self.on_unclean_election(topic),
+            } => self.on_unclean_election((topic.clone(), *partition)),
+            EventKind::LogTruncated {
+                topic, partition, ..
+            } => self.on_truncated(&(topic.clone(), *partition)),
             _ => {}
         }
         self.trace
             .text(self.now, &format!("broker {from}: {}", kind.sentence()));
     }
 
+    /// Records that a follower of a compacted partition gave up records, which a power loss may have taken from its leader. Its
+    /// cleaner may have removed earlier values of their keys, so the replicas differ and no promise holds.
+    fn on_truncated(&mut self, partition: &Partition) {
+        let lost_power = self.history.era > 0 && self.schedule.durability != Durability::Batch;
+        let mut places = (0..).map(Place).zip(&self.history.places);
+        if let Some((place, _)) = places.find(|(_, name)| *name == partition)
+            && lost_power
+            && self.history.keyed.places.contains(&place)
+        {
+            self.history.unclean.insert(place);
+        }
+    }
+
     /// Records an unclean election. If the topic also had bit rot, the elected replica may lack records, and no promise holds.
-    fn on_unclean_election(&mut self, topic: &str) {
-        let elected = &mut self.history.transactions.elected_uncleanly;
-        elected.insert(topic.to_owned());
+    fn on_unclean_election(&mut self, partition: Partition) {
+        let topic = partition.0.as_str();
+        let transactions = &mut self.history.transactions;
+        transactions.elected_uncleanly.insert(topic.to_owned());
+        let mut topics = (0..).zip(&self.schedule.topics);
+        if topics.any(|(at, plan)| plan.name == topic && self.schedule.may_lose_by_election(at)) {
+            transactions.cut.insert(partition.clone(), self.now);
+        }
         let mut rotten = self.across.rotten.iter();
         if !rotten.any(|(_, (name, _))| name == topic) {
             return;

@@ -2,7 +2,7 @@
 //!
 //! T2: no last stable offset passes the first record of a transaction that is certainly open. T3: the markers of one
 //! transaction are of one kind in all partitions, on every disk. T5: once everything is healed, no transaction stays open
-//! for much longer than its timeout.
+//! for much longer than its timeout, unless an unclean election took its marker.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -11,7 +11,7 @@ use super::across::{Broken, Partition, read_file};
 use super::history::Place;
 use super::world::{Part, START, World};
 use crate::ids::{BrokerId, Offset, PartitionIndex, ProducerEpoch, ProducerId, Time};
-use crate::inspect::{Durability, Focus, PartitionSnapshot};
+use crate::inspect::{Durability, Focus, OpenTransaction, PartitionSnapshot};
 use crate::wire::records::{BatchView, ControlType, batches};
 
 /// Milliseconds a coordinator may take to abort a transaction whose time is over.
@@ -38,6 +38,7 @@ impl World {
             .filter_map(|(place, name)| Some((name.clone(), *first_open.get(&place)?)))
             .collect();
         let late = self.overdue_since();
+        let cut = self.history.transactions.cut.clone();
         self.led(|broker, topic, shown| {
             let name = (topic.to_owned(), shown.index);
             let stable = shown.last_stable;
@@ -51,7 +52,8 @@ impl World {
                 );
                 return Some(("T2", what));
             }
-            let mut open = shown.open_transactions.iter();
+            let open = shown.open_transactions.iter();
+            let mut open = open.filter(|open| !may_hang(open, cut.get(&name)));
             let open = open.find(|open| late.is_some_and(|late| open.last_written < late))?;
             let (producer, index) = (open.producer_id, shown.index);
             let what = format!("{topic}-{index}: the transaction of producer {producer} stays open");
@@ -86,11 +88,18 @@ impl World {
         if self.schedule.transactors.is_empty() || !self.keeps_transactions() {
             return true;
         }
-        let mut ends = BTreeMap::new();
+        let (mut ends, cut) = (BTreeMap::new(), self.history.transactions.cut.clone());
         let open = self.led(|_, topic, shown| {
-            ends.insert((topic.to_owned(), shown.index), shown.high_watermark);
-            let open = shown.last_stable < shown.high_watermark;
-            open.then_some(())
+            let name = (topic.to_owned(), shown.index);
+            let open = shown.open_transactions.iter();
+            let hanging = open.filter(|open| may_hang(open, cut.get(&name)));
+            // Records beyond the high watermark count: the last readers will get them.
+            let end = hanging
+                .map(|open| open.first)
+                .min()
+                .unwrap_or(shown.log_end);
+            ends.insert(name, end);
+            (shown.last_stable < end).then_some(())
         });
         open.is_none() && self.everything_is_transformed(&ends)
     }
@@ -173,6 +182,11 @@ impl World {
         }
         None
     }
+}
+
+/// Whether an unclean election at this moment may have taken a transaction's marker. It stays open then, as in Kafka.
+fn may_hang(open: &OpenTransaction, cut: Option<&Time>) -> bool {
+    cut.is_some_and(|cut| open.last_written <= *cut)
 }
 
 /// Whether a batch is the marker of a transaction, and of one that committed.

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::history::Place;
-use crate::ids::{Offset, Time};
+use crate::ids::{Offset, PartitionIndex, Time};
 
 /// One transaction, as its producer knows it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,6 +50,8 @@ pub struct TransactionHistory {
     /// Topics that had an unclean election. If it lost an abort marker, the producer's next commit marker ends the aborted
     /// records, too; and a reader beyond the new log end starts again.
     pub elected_uncleanly: BTreeSet<String>,
+    /// When a partition last had an election that its topic allows to lose records.
+    pub cut: BTreeMap<(String, PartitionIndex), Time>,
 }
 
 impl TransactionHistory {
