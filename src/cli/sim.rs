@@ -212,26 +212,29 @@ impl Sum {
     fn take(&mut self, results: mpsc::Receiver<(Report, bool)>, seeds: u64) {
         let mut told = Instant::now();
         for (report, twice) in results {
-            let seed = report.seed;
-            let what = report.violations.first().map(|v| v.what.clone());
-            if self.add(report, twice) {
-                eprintln!("klar: seed {seed} fails: {}", what.unwrap_or_default());
+            if let Some(violation) = report.violations.first() {
+                eprintln!("klar: seed {} fails: {}", report.seed, violation.what);
             }
+            self.add(report, twice);
             if told.elapsed() > PROGRESS {
                 told = Instant::now();
-                eprintln!("klar: {} of {seeds} seeds", self.seeds);
+                let (done, failing) = (self.seeds, self.failing());
+                eprintln!("klar: {done} of {seeds} seeds, {failing} with violations");
             }
         }
     }
 
-    /// Whether it failed in a way that is new.
-    fn add(&mut self, report: Report, twice: bool) -> bool {
+    fn failing(&self) -> u64 {
+        self.failures.values().map(|(count, _)| count).sum()
+    }
+
+    fn add(&mut self, report: Report, twice: bool) {
         self.seeds += 1;
         self.twice += u64::from(twice);
         self.events += report.events;
         self.tally.merge(&report.tally);
         let Some(kind) = report.kind().map(str::to_owned) else {
-            return false;
+            return;
         };
         match self.failures.get_mut(&kind) {
             Some((count, first)) => {
@@ -239,11 +242,9 @@ impl Sum {
                 if report.seed < first.seed {
                     *first = report;
                 }
-                false
             }
             None => {
                 self.failures.insert(kind, (1, report));
-                true
             }
         }
     }
@@ -259,8 +260,7 @@ impl Sum {
             self.events,
             self.tally.get("simulated ms") / 1_000,
         );
-        let failing: u64 = self.failures.values().map(|(count, _)| count).sum();
-        println!("{failing} seeds with violations");
+        println!("{} seeds with violations", self.failing());
     }
 
     /// Counters at zero after many runs mean that the generator is blind.
@@ -332,7 +332,7 @@ mod tests {
         let payload: Box<dyn Any + Send> = Box::new("out of luck");
         let report = panicked(7, payload.as_ref());
         let mut sum = Sum::default();
-        assert!(sum.add(report, false));
+        sum.add(report, false);
         let (count, first) = &sum.failures["panic of the lab"];
         assert_eq!((*count, first.seed), (1, 7));
         assert_eq!(first.violations[0].what, "out of luck");
