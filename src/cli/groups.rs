@@ -118,6 +118,12 @@ struct Member {
     protocol: String,
     subscribed: Vec<String>,
     assigned: Vec<Assigned>,
+    reconciliation: Option<Reconciliation>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Reconciliation {
+    revoking: Vec<Assigned>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -166,6 +172,14 @@ fn tell(dir: &Path, command: Command) -> Result<(), CtlError> {
     print_line(&carry_out(dir, command)?.sentence)
 }
 
+impl Member {
+    /// What it is assigned, and what it has not revoked yet.
+    fn owned(&self) -> impl Iterator<Item = &Assigned> {
+        let revoking = self.reconciliation.iter().flat_map(|one| &one.revoking);
+        self.assigned.iter().chain(revoking)
+    }
+}
+
 impl Picture {
     fn group(&self, name: &str) -> Result<&Group, CtlError> {
         let found = self.groups.iter().find(|group| group.group == name);
@@ -202,7 +216,7 @@ impl Group {
     fn owner(&self, topic: &str, index: i32) -> Option<&Member> {
         let owns = |a: &Assigned| a.topic == topic && a.partitions.contains(&index);
         let mut members = self.members.iter();
-        members.find(|member| member.assigned.iter().any(owns))
+        members.find(|member| member.owned().any(owns))
     }
 
     fn lag(&self, picture: &Picture, topic: &str, index: i32) -> Option<i64> {
@@ -245,7 +259,7 @@ fn describe(picture: &Picture, group: &Group) -> Result<(), CtlError> {
         group.offsets_partition
     ))?;
     for member in &group.members {
-        let owned: usize = member.assigned.iter().map(|a| a.partitions.len()).sum();
+        let owned: usize = member.owned().map(|a| a.partitions.len()).sum();
         let instance = one_line(member.instance.as_deref().unwrap_or("-"));
         print_line(&format!(
             "member\t{}\t{}\t{instance}\t{}\t{owned} partitions\t{}",

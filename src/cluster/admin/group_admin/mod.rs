@@ -424,7 +424,7 @@ fn refused(code: i16) -> Failure {
             | ErrorCode::StaleMemberEpoch
             | ErrorCode::NonEmptyGroup,
         ) => {
-            failure.what = "the group has members, and only they may move its offsets".to_owned();
+            failure.what = "the group still has members".to_owned();
             "Stop its members, or wait until their session timeouts are over, and try again."
         }
         Some(ErrorCode::GroupSubscribedToTopic) => {
