@@ -91,11 +91,11 @@ impl Shard {
         group.why = why;
         // It may have been the only one to subscribe to a topic: that is looked at with the next heartbeat.
         group.topics_seen = 0;
+        let is_empty = group.members().is_empty();
         let epoch = Some(GroupEpoch {
             epoch: group.epoch().wrapping_add(1).max(1),
-            topics_hash: group.kept.topics_hash,
+            topics_hash: if is_empty { 0 } else { group.kept.topics_hash },
         });
-        let is_empty = group.members().is_empty();
         self.write_part(turn, name, ConsumerPart::Group(epoch));
         if is_empty {
             // Nobody is left to decide anything for.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::Refusal;
 use super::alarms::{Alarm, Alarms};
 use super::assignor::Assignor;
-use super::classic::{ClassicGroup, Scope};
+use super::classic::{ClassicGroup, ClassicState, Scope};
 use super::classic_join::Offer;
 use super::classic_leave::Leaver;
 use super::consumer::ConsumerMember;
@@ -388,12 +388,12 @@ impl Shard {
 
     fn try_delete(&mut self, turn: &mut Turn, name: &str) -> Result<(), Refusal> {
         let group = self.groups.get(name).ok_or(Refusal::GroupNotFound)?;
-        // Who was only given a member id has not joined: as in Kafka it does not count here.
-        let members = match &group.kind {
-            GroupKind::Classic(classic) => classic.members.len(),
-            GroupKind::Consumer(consumer) => consumer.members().len(),
+        // As in Kafka, a member that was only given its id counts only while a rebalance waits for it.
+        let is_empty = match &group.kind {
+            GroupKind::Classic(classic) => classic.state() == ClassicState::Empty,
+            GroupKind::Consumer(consumer) => consumer.members().is_empty(),
         };
-        if members > 0 {
+        if !is_empty {
             return Err(Refusal::NonEmptyGroup);
         }
         let known = group.partitions_known();

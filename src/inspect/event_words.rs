@@ -414,7 +414,6 @@ fn fenced(transactional_id: &str, epoch: ProducerEpoch, partitions: u32) -> Stri
     }
 }
 
-/// A number with its noun: `1 log`, `3 logs`.
 fn bytes(number: u64) -> String {
     match number {
         1 => "1 byte".to_owned(),

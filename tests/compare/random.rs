@@ -71,6 +71,11 @@ fn avoid_known_differences(request: &mut Request, before: &[Step]) {
     let body = &mut request.body;
     let no_member = body["generation_id"] == -1 || body["generation_id_or_member_epoch"] == -1;
     match request.api.name.as_str() {
+        "WriteTxnMarkers" => body["markers"]
+            .as_array_mut()
+            .into_iter()
+            .for_each(|all| all.truncate(1)),
+        "Produce" => spread_null_records(body),
         "DescribeProducers" => keep_first_of_each_name(body.get_mut("topics")),
         "ListOffsets" if asked().any(|other| other.api.name == "DeleteRecords") => {
             for partition in partitions(body).filter(|partition| partition["timestamp"] == -3) {
@@ -91,6 +96,16 @@ fn avoid_known_differences(request: &mut Request, before: &[Step]) {
             }
         }
         _ => {}
+    }
+}
+
+/// Gives all partitions of a Produce null in place of records, if one has that.
+fn spread_null_records(body: &mut Value) {
+    let topics = body["topic_data"].as_array_mut().into_iter().flatten();
+    let all = topics.flat_map(|topic| topic["partition_data"].as_array_mut().into_iter().flatten());
+    let records: Vec<&mut Value> = all.map(|partition| &mut partition["records"]).collect();
+    if records.iter().any(|one| one.is_null()) {
+        records.into_iter().for_each(|one| *one = Value::Null);
     }
 }
 

@@ -1,4 +1,4 @@
-//! What random sequences are about: which APIs they ask, and which values each field may hold.
+//! The themes of random sequences: which APIs they ask, and which values each field may hold.
 
 /// A field or the entity it names, its usual values, and values that are odd or wrong.
 pub type Values = (
@@ -7,12 +7,12 @@ pub type Values = (
     &'static [&'static str],
 );
 
-/// What a sequence is about.
+/// One kind of sequence.
 pub struct Theme {
     pub begins: &'static [&'static str],
     /// APIs and how often each is asked.
     pub apis: &'static [(&'static str, usize)],
-    /// Values that go before those of `VALUES`.
+    /// Values that override those of `VALUES`.
     pub values: &'static [Values],
 }
 

@@ -3,8 +3,8 @@
 //! Answered once everything it reveals is committed, so that another coordinator knows it, too. Regular expressions
 //! are resolved with the heartbeat that brings them.
 //!
-//! Differs from Apache Kafka: assignors ignore racks, which are only stored and described. A member that rejoins with
-//! the same id keeps its partitions, where Kafka fences it until its session has expired. When a classic group
+//! Differs from Apache Kafka: assignors ignore racks, which are only stored and described. A static member may join again
+//! with its own member id, where Kafka answers UNRELEASED_INSTANCE_ID until its session has expired. When a classic group
 //! migrates, the partitions that a member reported on joining count as its own, and the epochs of an empty group
 //! continue its generations (on the way back, too). A regular expression has at most 4096 bytes, and a group 256 of
 //! them. The metadata of all members of a group takes at most 8 MiB (GROUP_MAX_SIZE_REACHED).

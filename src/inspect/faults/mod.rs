@@ -15,6 +15,7 @@ mod words;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+/// The earlier name of [`count`](super::amounts::count).
 pub use super::amounts::count as grouped;
 pub use fault::{Fault, Kind};
 pub use losses::Lost;
