@@ -77,12 +77,20 @@ fn avoid_known_differences(request: &mut Request, before: &[Step]) {
             .for_each(|all| all.truncate(1)),
         "Produce" => spread_null_records(body),
         "DescribeProducers" => keep_first_of_each_name(body.get_mut("topics")),
-        "ListOffsets" if asked().any(|other| other.api.name == "DeleteRecords") => {
+        "ListOffsets"
+            if body["isolation_level"] == 1
+                || asked().any(|other| other.api.name == "DeleteRecords") =>
+        {
             for partition in partitions(body).filter(|partition| partition["timestamp"] == -3) {
                 partition["timestamp"] = json!(-1);
             }
         }
-        "ConsumerGroupHeartbeat" if body["member_epoch"] == 0 => {
+        "ConsumerGroupHeartbeat" if body["member_epoch"] != 0 => {
+            if let Some(owned) = body["topic_partitions"].as_array_mut() {
+                owned.retain(|topic| topic["partitions"] != json!([]));
+            }
+        }
+        "ConsumerGroupHeartbeat" => {
             let same = |field: &str, other: &Value| other[field] == body[field];
             let is_back = |other: &Value| same("member_id", other) && same("instance_id", other);
             if asked().any(|other| is_back(&other.body)) {
