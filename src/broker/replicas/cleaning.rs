@@ -261,6 +261,10 @@ impl Replicas {
         else {
             return false;
         };
+        debug_assert!(
+            cleaning.limit() <= partition.high_watermark,
+            "D1: records that a truncation may take would supersede committed ones"
+        );
         partition.cleaned.progress = Some(0);
         self.cleaner.runs = run;
         self.cleaner.running = Some(Running {

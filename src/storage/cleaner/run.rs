@@ -166,6 +166,12 @@ impl Cleaning {
         u16::try_from(done.min(all) * 1_000 / all.max(1)).unwrap_or(1_000)
     }
 
+    /// The end of the last segment that it may rewrite.
+    pub fn limit(&self) -> Offset {
+        let last = self.order.sources.last();
+        last.map_or(Offset::ZERO, |source| source.end)
+    }
+
     /// The offset it reads next.
     pub fn position(&self) -> Offset {
         self.at.2
