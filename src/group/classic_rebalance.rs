@@ -46,8 +46,8 @@ impl ClassicGroup {
         });
         self.wait_until(scope, until);
         self.become_state(scope, ClassicState::PreparingRebalance);
-        if first && !delayed {
-            // The first rebalance waits for nobody who was only given a member id: that client may be gone.
+        if (first && !delayed) || self.members.is_empty() {
+            // These wait for nobody who was only given a member id: that client may be gone.
             self.complete_join(scope);
         }
     }
