@@ -273,10 +273,16 @@ impl Member {
             "commits without an answer"
         });
         let generation = self.consumer.generation();
+        let owned = self.consumer.assignment();
         for one in offsets {
             let key = (one.topic.clone(), one.partition);
+            // A member that moved to the log start while this commit was under way commits less next.
+            let moved_back = owned.iter().any(|view| {
+                let is_it = view.partition == one.partition && view.topic == one.topic;
+                is_it && view.position.is_some_and(|at| at < one.offset)
+            });
             // Of one that takes back commits only what may still land matters.
-            let bound = !accepted || !self.takes_back;
+            let bound = !accepted || !(self.takes_back || moved_back);
             let Some(place) = self.places.get(&key).filter(|_| bound) else {
                 continue;
             };

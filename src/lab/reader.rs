@@ -141,23 +141,7 @@ impl Reader {
                 } => {
                     books.tally.count("reader moved to the log start");
                     self.number += 1_000;
-                    if let Some(followed) = self.places.get_mut(&(topic, partition)) {
-                        if to > followed.position {
-                            // Records that were deleted, though whoever leads next may not have heard of it.
-                            books.history.polls.push(Poll {
-                                reader: self.number,
-                                place: followed.place,
-                                from: to,
-                                next: to,
-                                log_start: to,
-                                records: Vec::new(),
-                                era: books.history.era,
-                                last: self.last,
-                                committed_only: self.committed_only,
-                            });
-                        }
-                        followed.position = to;
-                    }
+                    self.move_to(&(topic, partition), to, books);
                 }
                 ConsumerEvent::Failed {
                     topic, partition, ..
@@ -169,7 +153,45 @@ impl Reader {
                 }
             }
         }
+        self.pass_emptied(books);
         any | self.retry(books.now)
+    }
+
+    /// Goes on at the log start.
+    fn move_to(&mut self, key: &(String, PartitionIndex), to: Offset, books: &mut Books<'_>) {
+        if let Some(followed) = self.places.get_mut(key) {
+            if to > followed.position {
+                // Records that were deleted, though whoever leads next may not have heard of it.
+                books.history.polls.push(Poll {
+                    reader: self.number,
+                    place: followed.place,
+                    from: to,
+                    next: to,
+                    log_start: to,
+                    records: Vec::new(),
+                    era: books.history.era,
+                    last: self.last,
+                    committed_only: self.committed_only,
+                });
+            }
+            followed.position = to;
+        }
+    }
+
+    /// Ends the last read of partitions whose records are all deleted: no record and no move reports where they start.
+    fn pass_emptied(&mut self, books: &mut Books<'_>) {
+        let unread = self
+            .places
+            .iter()
+            .filter(|(_, one)| one.position == Offset::NONE);
+        let emptied = unread.filter_map(|(key, one)| {
+            let end = one.end.filter(|end| *end > Offset::ZERO)?;
+            let start = self.consumer.progress(&key.0, key.1)?.log_start;
+            (start >= end).then(|| (key.clone(), start))
+        });
+        for (key, start) in emptied.collect::<Vec<_>>() {
+            self.move_to(&key, start, books);
+        }
     }
 
     fn retry(&mut self, now: Time) -> bool {
