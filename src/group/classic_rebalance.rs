@@ -47,7 +47,7 @@ impl ClassicGroup {
         self.wait_until(scope, until);
         self.become_state(scope, ClassicState::PreparingRebalance);
         if (first && !delayed) || self.members.is_empty() {
-            // These wait for nobody who was only given a member id: that client may be gone.
+            // Such a rebalance does not wait for a client that was only given a member id: that client may be gone.
             self.complete_join(scope);
         }
     }
