@@ -222,7 +222,7 @@ impl ConsumerGroup {
         let mut owners = BTreeMap::new();
         for (id, member) in &kept.members {
             let current = &member.current;
-            for partition in current.assigned.iter().chain(current.revoking.iter()) {
+            for partition in current.owned() {
                 let other = owners.insert(partition, id.clone());
                 assert_eq!(other, None, "C4: {partition:?} is {id}'s, too");
             }
@@ -268,12 +268,12 @@ impl Kept {
 
     fn put_current(&mut self, id: &str, current: Current) {
         let before = std::mem::take(&mut self.member(id).current);
-        for partition in before.assigned.iter().chain(before.revoking.iter()) {
+        for partition in before.owned() {
             if self.owners.get(&partition).is_some_and(|owner| owner == id) {
                 self.owners.remove(&partition);
             }
         }
-        for partition in current.assigned.iter().chain(current.revoking.iter()) {
+        for partition in current.owned() {
             self.owners.insert(partition, id.to_owned());
         }
         self.member(id).current = current;

@@ -240,7 +240,7 @@ fn matched(pattern: &str, image: &Image) -> Vec<String> {
 }
 
 /// A number for topics with their ids and partitions: FNV-1a, 0 if there are none.
-fn hash_of(names: &BTreeSet<&str>, image: &Image) -> i64 {
+pub(super) fn hash_of(names: &BTreeSet<&str>, image: &Image) -> i64 {
     let mut hash: u64 = 0;
     for topic in names.iter().filter_map(|name| image.topic_named(name)) {
         let mut own: u64 = 0xcbf2_9ce4_8422_2325;

@@ -209,7 +209,9 @@ impl Shard {
         let group = self.consumer(name);
         let known = group.is_some_and(|group| group.members().contains_key(id));
         let first = group.is_some_and(|group| group.epoch() == 0);
-        let assignor = self.preferred_assignor(name);
+        // Counting the votes walks all members, which a mere heartbeat must not do.
+        let votes_anew = about.assignor != seat.before.about.assignor;
+        let assignor = votes_anew.then(|| self.preferred_assignor(name));
         let same = about == seat.before.about;
         let resubscribed =
             about.topics != seat.before.about.topics || about.pattern != seat.before.about.pattern;
@@ -223,8 +225,9 @@ impl Shard {
         } else if resubscribed {
             Some(format!("{who} has another subscription"))
         } else {
+            let before = assignor?;
             let preferred = self.preferred_assignor(name);
-            (preferred != assignor)
+            (preferred != before)
                 .then(|| format!("{who} prefers the {} assignor", preferred.name()))
         }
     }

@@ -4,6 +4,7 @@ use super::Refusal;
 use super::after;
 use super::alarms::Alarm;
 use super::consumer::{AWAY, Clock};
+use super::consumer_epoch::hash_of;
 use super::consumer_heartbeat::ConsumerHeard;
 use super::consumer_record::{ConsumerPart, Current, GroupEpoch, MemberState, Since};
 use super::kind::GroupKind;
@@ -89,12 +90,12 @@ impl Shard {
             return;
         };
         group.why = why;
-        // It may have been the only one to subscribe to a topic: that is looked at with the next heartbeat.
+        // The next heartbeat resolves the remaining patterns again.
         group.topics_seen = 0;
         let is_empty = group.members().is_empty();
         let epoch = Some(GroupEpoch {
             epoch: group.epoch().wrapping_add(1).max(1),
-            topics_hash: if is_empty { 0 } else { group.kept.topics_hash },
+            topics_hash: hash_of(&group.subscribed(), topics),
         });
         self.write_part(turn, name, ConsumerPart::Group(epoch));
         if is_empty {

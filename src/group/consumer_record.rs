@@ -130,16 +130,15 @@ pub type Since = BTreeMap<(TopicId, i32), i32>;
 
 impl Current {
     /// What the member is assigned, and what it has not revoked yet.
-    pub fn owned(&self) -> Partitions {
-        self.assigned.iter().chain(self.revoking.iter()).collect()
+    pub fn owned(&self) -> impl Iterator<Item = (TopicId, i32)> {
+        self.assigned.iter().chain(self.revoking.iter())
     }
 
     /// Notes since when it has what it has: what it had `before`, since then.
     #[must_use]
     pub(super) fn dated(mut self, before: &Since, epoch: i32) -> Current {
-        let all = self.assigned.iter().chain(self.revoking.iter());
         let dated = |at| (at, before.get(&at).copied().unwrap_or(epoch));
-        self.since = all.map(dated).collect();
+        self.since = self.owned().map(dated).collect();
         self
     }
 }

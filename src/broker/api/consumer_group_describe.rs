@@ -97,7 +97,7 @@ fn described(shard: &Shard, image: &Image, group: &ConsumerGroup) -> DescribedGr
         subscribed_topic_names: member.about.topics.clone(),
         // Without one it is an empty text, never null.
         subscribed_topic_regex: Some(member.about.pattern.clone().unwrap_or_default()),
-        assignment: assignment(image, &member.current.owned()),
+        assignment: assignment(image, &member.current.owned().collect()),
         target_assignment: assignment(image, group.target(id).unwrap_or(&nothing)),
         member_type: if member.is_classic() {
             CLASSIC_MEMBER
