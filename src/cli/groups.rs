@@ -236,7 +236,7 @@ fn list(picture: &Picture) -> Result<(), CtlError> {
             group.kind,
             group.state,
             group.members.len(),
-            lags.sum::<i64>(),
+            or_dash(lags.reduce(|sum, lag| sum + lag)),
             group.coordinator,
         );
         print_line(&line)?;
@@ -269,7 +269,6 @@ fn describe(picture: &Picture, group: &Group) -> Result<(), CtlError> {
             member.protocol
         ))?;
     }
-    let number = |number: Option<i64>| number.map_or("-".to_owned(), |n| n.to_string());
     for (topic, index) in group.places(picture) {
         let Some(partition) = picture.partition(&topic, index) else {
             continue;
@@ -277,9 +276,9 @@ fn describe(picture: &Picture, group: &Group) -> Result<(), CtlError> {
         let owner = group.owner(&topic, index);
         print_line(&format!(
             "{topic}-{index}\tcommitted {}\tend {}\tlag {}\t{}\t{}",
-            number(group.committed(&topic, index)),
+            or_dash(group.committed(&topic, index)),
             partition.high_watermark,
-            number(group.lag(picture, &topic, index)),
+            or_dash(group.lag(picture, &topic, index)),
             one_line(owner.map_or("-", |member| &member.client_id)),
             receives(group.committed(&topic, index), partition),
         ))?;
@@ -308,7 +307,8 @@ fn reset(dir: &Path, arguments: &ResetArguments) -> Result<(), CtlError> {
     let rows = rows(&picture, arguments)?;
     let to = to(dir, &picture, arguments, &rows)?;
     let rows: Vec<ResetRow> = rows.into_iter().map(|row| row.to(&to)).collect();
-    let number = |offset: Option<Offset>| offset.map_or("-".to_owned(), |o| o.to_string());
+    // A reset that is refused prints no table, which would read as if it had happened.
+    let outcome = commit(dir, arguments, &rows)?;
     for row in &rows {
         let change = match row.skipped() {
             None | Some(0) => "-".to_owned(),
@@ -319,22 +319,31 @@ fn reset(dir: &Path, arguments: &ResetArguments) -> Result<(), CtlError> {
             "{}-{}\tnow {}\tbecomes {}\t{change}",
             row.topic,
             row.partition,
-            number(row.now),
-            number(row.becomes)
+            or_dash(row.now),
+            or_dash(row.becomes)
         ))?;
     }
+    print_line(&outcome)
+}
+
+/// Commits the offsets that move, unless this is a dry run. Returns the sentence that says so.
+fn commit(dir: &Path, arguments: &ResetArguments, rows: &[ResetRow]) -> Result<String, CtlError> {
     let moved = rows.iter().filter(|row| row.moves());
     let offsets: Vec<_> = moved
         .filter_map(|row| Some((row.topic.clone(), row.partition, row.becomes?)))
         .collect();
     if offsets.is_empty() {
-        return print_line("Nothing changes.");
+        return Ok("Nothing changes.".to_owned());
     }
     if arguments.dry_run {
-        return print_line("Nothing was changed: this was a dry run.");
+        return Ok("Nothing was changed: this was a dry run.".to_owned());
     }
     let group = arguments.group.clone();
-    tell(dir, Command::CommitOffsets { group, offsets })
+    Ok(carry_out(dir, Command::CommitOffsets { group, offsets })?.sentence)
+}
+
+fn or_dash(number: Option<impl ToString>) -> String {
+    number.map_or("-".to_owned(), |number| number.to_string())
 }
 
 /// The chosen partitions as they are. A group that does not exist yet has those of the topics that are named, or of
@@ -450,6 +459,22 @@ mod tests {
     struct Line {
         #[command(flatten)]
         reset: ResetArguments,
+    }
+
+    #[test]
+    fn a_partition_belongs_to_its_member_until_it_is_revoked() {
+        let of = |index: i32| serde_json::json!([{"topic": "t", "partitions": [index]}]);
+        let group = serde_json::json!({
+            "group": "g", "kind": "consumer", "state": "Reconciling", "assignor": "uniform", "generation": 2,
+            "coordinator": 1, "offsets_partition": 0, "offsets": [],
+            "members": [{
+                "id": "m", "client_id": "c", "host": "/127.0.0.1", "protocol": "consumer", "subscribed": ["t"],
+                "assigned": of(0), "reconciliation": {"revoking": of(1)},
+            }],
+        });
+        let group: Group = serde_json::from_value(group).unwrap();
+        let owned = [0, 1, 2].map(|index| group.owner("t", index).is_some());
+        assert_eq!(owned, [true, true, false]);
     }
 
     #[test]

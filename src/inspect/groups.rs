@@ -84,6 +84,14 @@ pub struct GroupMember {
     pub reconciliation: Option<Reconciliation>,
 }
 
+impl GroupMember {
+    /// What it is assigned, and what it has not revoked yet.
+    pub fn owned(&self) -> impl Iterator<Item = &TopicPartitions> {
+        let revoking = self.reconciliation.iter().flat_map(|one| &one.revoking);
+        self.assigned.iter().chain(revoking)
+    }
+}
+
 /// Where a member of the new protocol is on its way to what it is to own (KIP-848).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reconciliation {
@@ -151,11 +159,11 @@ impl GroupSnapshot {
         (self.since.as_ms() > 0).then_some(self.since)
     }
 
-    /// The member a partition is assigned to.
+    /// The member that a partition is assigned to, or that has not revoked it yet.
     pub fn owner(&self, topic: &str, partition: PartitionIndex) -> Option<&GroupMember> {
         let owns = |member: &&GroupMember| {
-            let mut assigned = member.assigned.iter();
-            assigned.any(|a| a.topic == topic && a.partitions.contains(&partition))
+            let mut owned = member.owned();
+            owned.any(|a| a.topic == topic && a.partitions.contains(&partition))
         };
         self.members.iter().find(owns)
     }
@@ -181,9 +189,9 @@ impl GroupSnapshot {
     pub fn lags<'a>(&'a self, picture: &'a ClusterSnapshot) -> Vec<GroupLag<'a>> {
         let mut owners = std::collections::BTreeMap::new();
         for member in &self.members {
-            for assigned in &member.assigned {
-                for partition in &assigned.partitions {
-                    owners.insert((assigned.topic.as_str(), *partition), member);
+            for owned in member.owned() {
+                for partition in &owned.partitions {
+                    owners.insert((owned.topic.as_str(), *partition), member);
                 }
             }
         }

@@ -55,6 +55,10 @@ fn a_group_is_made_moved_described_and_deleted() {
     let told = klar.ctl_ok(&["groups", "describe", "billing"]);
     assert!(told.contains(&format!("orders-{}\t", 1 - full)), "{told}");
     assert!(!told.contains(&format!("{partition}\t")), "{told}");
+    let last = format!("orders-{}", 1 - full);
+    klar.ctl_ok(&["groups", "delete-offsets", "billing", &last, "--yes"]);
+    let listed = klar.ctl_ok(&["groups", "list"]);
+    assert!(listed.contains("\tlag -\t"), "no commit, no lag: {listed}");
     klar.ctl_ok(&["groups", "delete", "billing", "--yes"]);
     assert_eq!(klar.ctl_ok(&["groups", "list"]), "");
     let again = klar.ctl(&["groups", "delete", "billing", "--yes"]);

@@ -666,3 +666,17 @@ fn offsets_are_not_moved_back_over_a_later_commit() {
     assert!(undo.still_holds(&at(0)));
     assert!(!undo.still_holds(&at(7)));
 }
+
+#[test]
+fn a_partition_belongs_to_its_member_until_it_is_revoked() {
+    let mut giving = member("c1", &["orders"], &[("orders", &[0])]);
+    giving.reconciliation = Some(klar::inspect::Reconciliation {
+        state: "UNREVOKED_PARTITIONS".into(),
+        revoking: member("c1", &[], &[("orders", &[1])]).assigned,
+        target: giving.assigned.clone(),
+    });
+    let billing = group("billing", vec![member("c0", &["orders"], &[]), giving]);
+    let owners = [0, 1, 2].map(|index| billing.owner("orders", PartitionIndex(index)));
+    let owners = owners.map(|owner| owner.map(|member| member.client_id.as_str()));
+    assert_eq!(owners, [Some("c1"), Some("c1"), None]);
+}
