@@ -7,10 +7,11 @@ use std::io::{self, Write as _};
 use tokio::sync::mpsc;
 
 use super::reading::Source;
-use super::{Cancelled, Meter, cancelled_failure, counted};
+use super::{Cancelled, Meter, cancelled_failure};
 use crate::cluster::link::TransferEnd;
 use crate::cluster::way::Way;
 use crate::formats::RecordWriter;
+use crate::inspect::amounts::counted;
 use crate::inspect::{Done, ExportPlan, Failure, FileFormat, Isolation};
 use crate::system::NewFile;
 
@@ -136,9 +137,9 @@ async fn next_text(
 }
 
 fn done(plan: &ExportPlan, source: &Source, records: u64, what: &str) -> Done {
-    let mut sentence = format!("{} of {} {what}.", counted(records), plan.topic);
+    let mut sentence = format!("{} of {} {what}.", counted(records, "record"), plan.topic);
     if source.deleted() > 0 {
-        let deleted = counted(source.deleted());
+        let deleted = counted(source.deleted(), "record");
         sentence += &format!(" Retention deleted {deleted} before they were read.");
     }
     Done {

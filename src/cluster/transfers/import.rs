@@ -18,12 +18,13 @@ pub use self::whole::InTransaction;
 use self::whole::WholeEnd;
 use super::pieces::{self, End, Piece};
 use super::tally::{Refused, Tally};
-use super::{Cancelled, Meter, cancelled_failure, counted, name_of};
+use super::{Cancelled, Meter, cancelled_failure, name_of};
 use crate::client::{CallError, Producer, ProducerConfig, ProducerRecord};
 use crate::cluster::link::{Progress, TransferEnd};
 use crate::cluster::way::{Driver, Way};
 use crate::formats::{FileRecord, SAMPLE_BYTES, Wrong, sample};
 use crate::ids::{PartitionIndex, Time};
+use crate::inspect::amounts::counted;
 use crate::inspect::{Acks, Done, Failure, FileReading, ImportPlan, PartitionBy, ProducerSettings};
 use crate::system::open_regular;
 
@@ -359,7 +360,7 @@ impl<'a> Import<'a> {
             }
             Some(Over::Whole(_) | Over::Cancelled | Over::Refused) | None => {
                 let file = name_of(&self.plan.file);
-                let records = counted(written);
+                let records = counted(written, "record");
                 let mut what = format!("the import of {file} was cancelled after {records}");
                 if !self.producer.is_idle() {
                     what += "; some more were sent and not confirmed yet";
@@ -396,13 +397,16 @@ impl<'a> Import<'a> {
             0 => "import the file again".to_owned(),
             skip => format!(
                 "import the file without its first {} (--skip {skip})",
-                counted(skip)
+                counted(skip, "record")
             ),
         };
         // Other partitions may be further than the first record that is missing.
         match self.tally.written() - before {
             0 => again,
-            twice => format!("{again}, which writes {} a second time", counted(twice)),
+            twice => format!(
+                "{again}, which writes {} a second time",
+                counted(twice, "record")
+            ),
         }
     }
 
@@ -413,7 +417,7 @@ impl<'a> Import<'a> {
         let places =
             places.map(|(partition, records)| format!("{records} in partition {partition}"));
         let places: Vec<String> = places.collect();
-        let written = counted(self.tally.written());
+        let written = counted(self.tally.written(), "record");
         let mut sentence = match places.len() {
             0 => format!("{file} has no records to write."),
             1 => {

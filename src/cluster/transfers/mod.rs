@@ -343,14 +343,6 @@ fn name_of(file: &Path) -> String {
     name.to_string_lossy().into_owned()
 }
 
-/// `1 record`, `2 records`.
-fn counted(records: u64) -> String {
-    match records {
-        1 => "1 record".to_owned(),
-        many => format!("{many} records"),
-    }
-}
-
 fn cancelled_failure(what: String, what_to_do: String) -> TransferEnd {
     TransferEnd::Cancelled(Failure {
         name: "CANCELLED".into(),

@@ -1,8 +1,9 @@
 //! An import in one transaction: a `read_committed` consumer sees all of the file or nothing.
 
-use super::{Import, Over, counted, name_of};
+use super::{Import, Over, name_of};
 use crate::client::{CallError, TransactionEvent, TransactionPhase};
 use crate::cluster::link::TransferEnd;
+use crate::inspect::amounts::counted;
 use crate::inspect::{Done, Failure, one_line};
 
 /// The transaction that an import is written in.
@@ -76,7 +77,7 @@ impl Import<'_> {
     /// The outcome of an import in one transaction.
     pub(super) fn conclude_whole(self, transaction: &InTransaction) -> TransferEnd {
         let file = name_of(&self.plan.file);
-        let written = counted(self.tally.written());
+        let written = counted(self.tally.written(), "record");
         match (self.over.as_ref(), &self.whole) {
             (Some(Over::Whole(notes)), Some(WholeEnd::Committed)) => {
                 let done = self.done(notes);
