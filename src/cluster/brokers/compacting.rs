@@ -11,7 +11,8 @@ use crate::inspect::{CommandId, Failure};
 use crate::runtime::Order;
 
 /// Why a superseded record may still be there.
-const LIMIT: &str = "It goes no further than the first open transaction.";
+const LIMIT: &str = "It stops at the first record that is in an open transaction, younger than \
+                     min.compaction.lag.ms, or not yet replicated and synced.";
 
 /// What brokers made of it.
 #[derive(Debug)]
@@ -91,7 +92,8 @@ mod tests {
             (
                 vec![Ok(0), refused()],
                 "Compaction found nothing to remove in topic t. \
-                 It goes no further than the first open transaction.",
+                 It stops at the first record that is in an open transaction, younger than \
+                 min.compaction.lag.ms, or not yet replicated and synced.",
             ),
             (vec![refused()], "there is no topic t"),
             (vec![], "no broker runs"),
