@@ -86,10 +86,10 @@ impl Judge<'_> {
         let ids = (1..=TRANSACTIONAL_IDS)
             .map(|number| (format!("run-{run:06}-{number}"), format!("txn#{number}")));
         let ids: Vec<_> = ids.collect();
-        for server in [&mut self.kafka, &mut self.klar] {
+        self.both(|server| {
             server.forget();
             server.names.know(&ids);
-        }
+        });
         let mut findings = Vec::new();
         let mut sent: Vec<(&str, &Request)> = Vec::new();
         for (at, step) in sequence.steps.iter().enumerate() {
@@ -111,6 +111,14 @@ impl Judge<'_> {
                     )
                 }
                 Act::Ask(request) => (request, self.ask_both(client, request)),
+                Act::Pause(broker) => {
+                    self.both(|server| pause(server, *broker));
+                    continue;
+                }
+                Act::Resume(broker) => {
+                    self.both(|server| server.resume(*broker));
+                    continue;
+                }
             };
             self.compared += 1;
             if request.api.name == "CreateTopics" && request.body["validate_only"] != true {
@@ -122,8 +130,7 @@ impl Judge<'_> {
             }
             let differences = self.settled(client, request, first);
             if request.api.name == "EndTxn" {
-                wait_for_markers(&mut self.kafka);
-                wait_for_markers(&mut self.klar);
+                self.both(wait_for_markers);
             }
             if !differences.is_empty() {
                 findings.push(Finding {
@@ -189,10 +196,30 @@ impl Judge<'_> {
 
     /// Removes what a sequence left: topics, groups and their members.
     fn clean(&mut self) {
-        for server in [&mut self.kafka, &mut self.klar] {
+        self.both(|server| {
+            server.resume_all();
             server.forget();
             clean(server);
+        });
+    }
+
+    fn both(&mut self, act: impl Fn(&mut Server)) {
+        act(&mut self.kafka);
+        act(&mut self.klar);
+    }
+}
+
+/// Pauses a broker and waits until another one is the controller. In klar, any broker may have been.
+fn pause(server: &mut Server, broker: i64) {
+    server.pause(broker);
+    let quorum = "DescribeQuorum {topics: [{topic_name: __cluster_metadata, partitions: [{partition_index: 0}]}]}";
+    let begun = Instant::now();
+    while begun.elapsed() < SETTLES_WITHIN {
+        let leader = server.plain(quorum)["topics"][0]["partitions"][0]["leader_id"].as_i64();
+        if leader.is_some_and(|leader| leader > 0 && leader != broker) {
+            return;
         }
+        std::thread::sleep(Duration::from_millis(50));
     }
 }
 

@@ -38,10 +38,29 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use differences::Page;
 use judge::{Finding, Judge};
 use sequence::Sequence;
-use servers::Server;
+use servers::{Server, Setup};
 
-/// How files begin whose sequences ask clusters of three brokers.
-const THREE_BROKERS: &str = "three-brokers";
+/// The clusters that random sequences ask, and all files but those in [`setup_of`].
+const USUAL: Setup = Setup {
+    brokers: 1,
+    settings: &[],
+};
+const THREE_BROKERS: Setup = Setup {
+    brokers: 3,
+    // A broker that a sequence pauses stays registered and in sync.
+    settings: &[
+        "broker.session.timeout.ms=60000",
+        "replica.lag.time.max.ms=60000",
+    ],
+};
+/// Empty groups vanish at once here, which every other sequence would race with.
+const EXPIRY: Setup = Setup {
+    brokers: 1,
+    settings: &[
+        "offsets.retention.minutes=1",
+        "offsets.retention.check.interval.ms=500",
+    ],
+};
 /// The variable that has the clusters started, and for how many minutes random sequences run.
 const MINUTES: &str = "KLAR_COMPARE";
 /// Longest one difference may be shrunk.
@@ -64,15 +83,14 @@ fn main() -> ExitCode {
         .and_then(|minutes| minutes.parse().ok())
         .unwrap_or(0.0);
     let mut count = Count::default();
-    for brokers in [1, 3] {
-        let of_these =
-            |(file, _): &&(String, Sequence)| file.starts_with(THREE_BROKERS) == (brokers == 3);
+    for setup in [USUAL, THREE_BROKERS, EXPIRY] {
+        let of_these = |(file, _): &&(String, Sequence)| setup_of(file) == setup;
         let sequences: Vec<_> = sequences.iter().filter(of_these).collect();
-        let seeds = wanted.seeds(minutes).filter(|_| brokers == 1);
+        let seeds = wanted.seeds(minutes).filter(|_| setup == USUAL);
         if sequences.is_empty() && seeds.is_none() {
             continue;
         }
-        on_clusters(brokers, &page, wanted.show, |judge| {
+        on_clusters(&setup, &page, wanted.show, |judge| {
             for (file, sequence) in sequences {
                 let findings = settled(judge, file, sequence, &mut count);
                 report(file, sequence, &findings);
@@ -99,14 +117,25 @@ fn main() -> ExitCode {
     ExitCode::from(u8::from(differing > 0))
 }
 
-/// Starts klar and Apache Kafka with so many brokers, and ends them after `work`.
-fn on_clusters(brokers: usize, page: &Page, show: bool, work: impl FnOnce(&mut Judge<'_>)) {
-    let begun = Instant::now();
+/// The beginning of a file's name chooses the clusters that its sequences ask.
+fn setup_of(file: &str) -> Setup {
+    if file.starts_with("three-brokers") {
+        THREE_BROKERS
+    } else if file.starts_with("expiry") {
+        EXPIRY
+    } else {
+        USUAL
+    }
+}
+
+/// Starts klar and Apache Kafka, and ends them after `work`.
+fn on_clusters(setup: &Setup, page: &Page, show: bool, work: impl FnOnce(&mut Judge<'_>)) {
+    let (begun, brokers) = (Instant::now(), setup.brokers);
     let dir = format!("target/compare/{}-{brokers}", std::process::id());
     let dir = root().join(dir);
     let mut judge = Judge {
-        kafka: Server::apache(&dir.join("apache"), brokers).unwrap(),
-        klar: Server::klar(&dir.join("klar"), brokers).unwrap(),
+        kafka: Server::apache(&dir.join("apache"), setup).unwrap(),
+        klar: Server::klar(&dir.join("klar"), setup).unwrap(),
         page,
         show,
         compared: 0,

@@ -13,7 +13,7 @@
 //! A request without a version uses the highest advertised one. `v*` and `v2-5` make one step per version. An indented
 //! line continues the line above it. `b` names the client that asks; each client has its own connection. `b!` sends
 //! without waiting for the answer, and `b?` takes it later. A client asks broker 1, unless its name ends with another
-//! id: `b3`.
+//! id: `b3`. `pause 3` stops broker 3 as SIGSTOP does, until `resume 3` or the end of the sequence.
 
 use serde_json::{Value, json};
 
@@ -40,6 +40,8 @@ pub enum Act {
     Ask(Request),
     Send(Request),
     Take,
+    Pause(i64),
+    Resume(i64),
 }
 
 #[derive(Debug, Clone)]
@@ -94,6 +96,17 @@ fn steps(line: &str) -> Result<Vec<Step>, String> {
             client: client.to_owned(),
             act: Act::Take,
         }]);
+    }
+    if let "pause" | "resume" = first {
+        let broker = rest.trim().parse();
+        let broker = broker.map_err(|_| format!("{first} needs a broker's id"))?;
+        let act = if first == "pause" {
+            Act::Pause(broker)
+        } else {
+            Act::Resume(broker)
+        };
+        let client = FIRST_CLIENT.to_owned();
+        return Ok(vec![Step { client, act }]);
     }
     let (client, waits, asked) = match (first.strip_suffix(':'), first.strip_suffix('!')) {
         (Some(client), _) => (client, true, rest),
@@ -159,6 +172,8 @@ impl Sequence {
                 Act::Ask(request) => format!("{client}: {}\n", request.print()),
                 Act::Send(request) => format!("{client}! {}\n", request.print()),
                 Act::Take => format!("{client}?\n"),
+                Act::Pause(broker) => format!("pause {broker}\n"),
+                Act::Resume(broker) => format!("resume {broker}\n"),
             });
         }
         text

@@ -1,9 +1,10 @@
 //! The clusters that are asked: klar's program and Apache Kafka's brokers, each in its own directory.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -37,6 +38,15 @@ const SETTINGS: &[&str] = &[
 ];
 /// Has Java start soon rather than run fast.
 const JAVA: &[&str] = &["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
+
+/// How both clusters are set up.
+#[derive(PartialEq)]
+pub struct Setup {
+    pub brokers: usize,
+    /// In addition to [`SETTINGS`].
+    pub settings: &'static [&'static str],
+}
+
 /// One cluster and the connections to its brokers.
 pub struct Server {
     /// Where each broker listens, by its id.
@@ -46,12 +56,13 @@ pub struct Server {
     log_dir: String,
     /// The ids of its internal topics, and what they are called: Apache Kafka has more of them.
     internal: Vec<(String, String)>,
-    _process: Process,
+    paused: BTreeSet<i64>,
+    process: Process,
 }
 
 enum Process {
-    Apache { _brokers: Apache },
-    Klar(Child),
+    Apache(Apache),
+    Klar { child: Child, dir: PathBuf },
 }
 
 struct Connection {
@@ -63,23 +74,19 @@ struct Connection {
 
 impl Server {
     /// Apache Kafka's brokers.
-    pub fn apache(dir: &Path, brokers: usize) -> io::Result<Server> {
-        let apache = Apache::start(dir, brokers, JAVA, SETTINGS)?;
+    pub fn apache(dir: &Path, setup: &Setup) -> io::Result<Server> {
+        let (brokers, settings) = (setup.brokers, [SETTINGS, setup.settings].concat());
+        let apache = Apache::start(dir, brokers, JAVA, &settings)?;
         let bootstrap = apache.bootstrap.clone();
-        Ok(Server::at(
-            bootstrap,
-            brokers,
-            Process::Apache { _brokers: apache },
-        ))
+        Ok(Server::at(bootstrap, brokers, Process::Apache(apache)))
     }
 
-    /// One klar with so many brokers.
-    pub fn klar(dir: &Path, brokers: usize) -> io::Result<Server> {
-        let program =
-            std::env::var_os("KLAR_BIN").unwrap_or_else(|| env!("CARGO_BIN_EXE_klar").into());
+    /// klar's brokers, all in one process.
+    pub fn klar(dir: &Path, setup: &Setup) -> io::Result<Server> {
+        let (brokers, settings) = (setup.brokers, [SETTINGS, setup.settings].concat());
         let mut child = Command::new("bash")
             .args(["-c", UNTIL_CLOSED])
-            .arg(program)
+            .arg(klar_program())
             .args([
                 "serve",
                 "--port",
@@ -89,7 +96,7 @@ impl Server {
                 "--data-dir",
             ])
             .arg(dir)
-            .args(SETTINGS.iter().flat_map(|setting| ["--set", setting]))
+            .args(settings.iter().flat_map(|setting| ["--set", setting]))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::null())
@@ -101,7 +108,8 @@ impl Server {
         let bootstrap = ready["bootstrap"].as_str().unwrap_or_default();
         // The other brokers are found through the first one.
         let bootstrap = bootstrap.split(',').next().unwrap_or_default().to_owned();
-        Ok(Server::at(bootstrap, brokers, Process::Klar(child)))
+        let dir = dir.to_owned();
+        Ok(Server::at(bootstrap, brokers, Process::Klar { child, dir }))
     }
 
     fn at(bootstrap: String, brokers: usize, process: Process) -> Server {
@@ -111,7 +119,8 @@ impl Server {
             connections: BTreeMap::new(),
             log_dir: String::new(),
             internal: Vec::new(),
-            _process: process,
+            paused: BTreeSet::new(),
+            process,
         };
         let dirs = server.plain("DescribeLogDirs {topics: null}");
         server.log_dir = dirs["results"][0]["log_dir"]
@@ -169,6 +178,22 @@ impl Server {
     pub fn plain_at(&mut self, broker: i64, request: &str) -> Value {
         let request = crate::sequence::request(request);
         self.ask(&format!("judge{broker}"), &request)
+    }
+
+    pub fn pause(&mut self, broker: i64) {
+        self.process.signal(broker, "pause", "STOP");
+        self.paused.insert(broker);
+    }
+
+    pub fn resume(&mut self, broker: i64) {
+        self.process.signal(broker, "resume", "CONT");
+        self.paused.remove(&broker);
+    }
+
+    pub fn resume_all(&mut self) {
+        while let Some(broker) = self.paused.first() {
+            self.resume(*broker);
+        }
     }
 
     /// The brokers' ids.
@@ -261,9 +286,33 @@ impl Connection {
     }
 }
 
+impl Process {
+    /// Runs a `ctl` command on klar's broker, or sends a signal to the process of Apache Kafka's.
+    fn signal(&self, broker: i64, command: &str, signal: &str) {
+        let done = match self {
+            Process::Apache(apache) => {
+                let mut pids = (1..).zip(apache.pids());
+                let (_, pid) = pids.find(|(id, _)| *id == broker).expect("a broker's id");
+                let kill = format!("kill -{signal} {pid}");
+                Command::new("bash").args(["-c", &kill]).output()
+            }
+            Process::Klar { dir, .. } => Command::new(klar_program())
+                .args(["ctl", command, &broker.to_string(), "--data-dir"])
+                .arg(dir)
+                .output(),
+        };
+        let done = done.unwrap();
+        assert!(done.status.success(), "{command} {broker}: {done:?}");
+    }
+}
+
+fn klar_program() -> OsString {
+    std::env::var_os("KLAR_BIN").unwrap_or_else(|| env!("CARGO_BIN_EXE_klar").into())
+}
+
 impl Drop for Process {
     fn drop(&mut self) {
-        if let Process::Klar(child) = self {
+        if let Process::Klar { child, .. } = self {
             drop(child.stdin.take());
             let _ = child.wait();
         }

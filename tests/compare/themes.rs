@@ -150,7 +150,7 @@ const VALUES_OF_TRANSACTIONS: &[Values] = &[
         &["0", "0", "1"],
         &["2", "3", "-1"],
     ),
-    // Which of two mistakes is told first says nothing.
+    // It does not matter which of two mistakes is reported first.
     ("acks", &["-1", "1"], &["1"]),
     ("committed", &["true", "false"], &["true"]),
     ("transaction_result", &["true", "false"], &["true"]),
