@@ -210,6 +210,11 @@ impl Trial {
         for process in &mut self.processes {
             writeln!(process.commands, "close").unwrap();
             assert!(process.child.wait().unwrap().success());
+            process.troubles.extend(process.lines.try_iter());
+            let restarts = process.troubles.iter();
+            for restart in restarts.filter(|line| line.starts_with("again")) {
+                println!("{restart}");
+            }
         }
     }
 }
