@@ -214,11 +214,15 @@ fn pause(server: &mut Server, broker: i64) {
     server.pause(broker);
     let quorum = "DescribeQuorum {topics: [{topic_name: __cluster_metadata, partitions: [{partition_index: 0}]}]}";
     let begun = Instant::now();
-    while begun.elapsed() < SETTLES_WITHIN {
+    loop {
         let leader = server.plain(quorum)["topics"][0]["partitions"][0]["leader_id"].as_i64();
         if leader.is_some_and(|leader| leader > 0 && leader != broker) {
             return;
         }
+        assert!(
+            begun.elapsed() < 3 * SETTLES_WITHIN,
+            "no controller but broker {broker}"
+        );
         std::thread::sleep(Duration::from_millis(50));
     }
 }

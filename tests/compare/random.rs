@@ -75,6 +75,9 @@ fn avoid_known_differences(request: &mut Request, before: &[Step]) {
             .as_array_mut()
             .into_iter()
             .for_each(|all| all.truncate(1)),
+        // Version 0 has rebalances last a whole session. A join is then still waiting when the next member joins, and
+        // Apache Kafka picks one of the two as leader by chance.
+        "JoinGroup" => request.version = request.version.max(1),
         "Produce" => spread_null_records(body),
         "DescribeProducers" => keep_first_of_each_name(body.get_mut("topics")),
         "ListOffsets"

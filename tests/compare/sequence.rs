@@ -98,8 +98,9 @@ fn steps(line: &str) -> Result<Vec<Step>, String> {
         }]);
     }
     if let "pause" | "resume" = first {
-        let broker = rest.trim().parse();
-        let broker = broker.map_err(|_| format!("{first} needs a broker's id"))?;
+        // Broker 1 is Apache Kafka's only controller.
+        let broker = rest.trim().parse().ok().filter(|broker| *broker > 1);
+        let broker = broker.ok_or_else(|| format!("{first} needs a broker's id above 1"))?;
         let act = if first == "pause" {
             Act::Pause(broker)
         } else {

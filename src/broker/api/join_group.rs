@@ -3,10 +3,11 @@
 //! Parked until everybody has joined; answered at once in a group of the new protocol. While the coordinator is elected or reads its groups the request waits a
 //! second instead of being refused.
 //!
-//! Differs from Apache Kafka: among protocols with equally many votes, the first by name is chosen; a member id begins
-//! with at most 255 bytes of the client's id or instance id; the metadata of all members of a group takes at most 8 MiB
-//! (GROUP_MAX_SIZE_REACHED). In a group of the new protocol, a removed member that returns with its old id and
-//! partitions gets UNKNOWN_MEMBER_ID, so that it drops them before another member reads them.
+//! Differs from Apache Kafka: among protocols with equally many votes, the first by name is chosen; the longest-standing
+//! member succeeds a leader, where Kafka picks any; a member id begins with at most 255 bytes of the client's id or
+//! instance id; the metadata of all members of a group takes at most 8 MiB (GROUP_MAX_SIZE_REACHED). In a group of the new
+//! protocol, a removed member that returns with its old id and partitions gets UNKNOWN_MEMBER_ID, so that it drops them
+//! before another member reads them.
 
 use super::super::Broker;
 use super::super::coordinators::answers::answer_to;
