@@ -361,7 +361,10 @@ impl ConsumerGroup {
         let joins = request.member_epoch == JOINS;
         let mut sits = self.members().get(&id);
         if let Some(instance) = request.instance_id.as_deref() {
-            match self.by_instance(instance) {
+            // Searching by instance walks all members, which a mere heartbeat must not do.
+            let own = self.members().get_key_value(&id);
+            let own = own.filter(|(_, member)| member.about.instance.as_deref() == Some(instance));
+            match own.or_else(|| self.by_instance(instance)) {
                 None if joins => {}
                 None => return Err(Refusal::UnknownMember),
                 // One of the classic protocol starts again without leaving.
