@@ -4,14 +4,14 @@ use egui::{Rect, Vec2, pos2};
 use egui_kittest::kittest::Queryable;
 use klar::app::query::fault_text::text;
 use klar::app::state::{Selection, ViewKey};
-use klar::app::theme::size as measure;
+use klar::app::theme::{cluster, size as measure, space};
 use klar::ids::{BrokerId, Offset, PartitionIndex, Time};
 use klar::inspect::*;
 
 use crate::cluster::{palette, show};
 use crate::fixture::{Fixture, NOW_MS};
 use crate::legible::faults_within;
-use crate::rig::{SIZES, Window, a_second_later, double_click, open, save};
+use crate::rig::{SIZES, Window, a_second_later, double_click, open, pictures, save};
 use crate::three_brokers::{log_of, shop_and};
 
 const HEADLINE: &str =
@@ -113,6 +113,40 @@ fn readable(name: &str, began: &str, fixture: &Fixture) {
 fn a_fault_card_in_every_theme_and_size() {
     readable("fault-card", "Broker 2 was killed.", &killed());
     readable("fault-card-lost", "The plug was pulled on", &plugged());
+}
+
+#[test]
+fn brokers_do_not_overlap_below_many_banners() {
+    let fixture = shop_and(|picture| {
+        picture.pace.slowdown = 100;
+        picture.links = vec![LinkSnapshot {
+            from: BrokerId(1),
+            to: BrokerId(3),
+            cut: true,
+            delay_ms: 0,
+        }];
+        picture.loading = vec![CoordinatorLoad {
+            broker: BrokerId(1),
+            topic: "__consumer_offsets".into(),
+            partition: PartitionIndex(17),
+            read: 1,
+            of: 2,
+        }];
+    });
+    pictures("cluster-squeezed", &fixture, show);
+    let mut window = open(&fixture, SIZES[2], true, |_| {});
+    show(&mut window);
+    window.run();
+    let buttons = ["Kill broker 1", "Restart broker 2", "Kill broker 3"];
+    let buttons = buttons.map(|name| window.get_by_label(name).rect());
+    let apart = |two: &[Rect]| two[1].top() - two[0].top() > cluster::HEAD;
+    assert!(buttons.windows(2).all(apart), "{buttons:?}");
+    // The last card is below the fold until it is scrolled to.
+    let fold = card(&window, "Broker 2 was killed.").top() - space::S;
+    assert!(buttons[2].bottom() > fold, "{buttons:?}, {fold}");
+    window.get_by_label("Kill broker 3").scroll_to_me();
+    window.run();
+    assert!(window.get_by_label("Kill broker 3").rect().bottom() <= fold);
 }
 
 #[test]

@@ -62,6 +62,12 @@ fn the_speed_slider_is_there_in_every_size_whatever_the_clusters_health() {
 }
 
 #[test]
+fn the_health_chip_drops_whole_phrases_where_it_lacks_room() {
+    let window = open(&crate::three_brokers::shop(), SIZES[2], true, |_| {});
+    assert!(crate::legible::is_in_sight(&window, "2 of 3 brokers"));
+}
+
+#[test]
 fn a_tap_within_one_frame_moves_the_speed_slider() {
     let fixture = at_pace(PaceSnapshot::default());
     let mut window = open(&fixture, SIZES[1], true, |_| {});

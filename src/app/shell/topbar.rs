@@ -202,7 +202,8 @@ fn health_chip(ui: &mut Ui, scene: &mut Scene<'_>) {
             ui.allocate_exact_size(vec2(2.0 * size::DOT, size::CONTROL - 2.0), Sense::hover());
         ui.painter().circle_filled(rect.center(), size::DOT, color);
         let text = Theme::of(ui).text;
-        let line = widgets::elided(ui, &words, theme::body(), text, room.max(HEALTH_LEAST));
+        let ways = shorter_and_shorter(&words);
+        let line = widgets::fitting(ui, &ways, theme::body(), text, room.max(HEALTH_LEAST));
         ui.add(egui::Label::new(line));
     });
     let response = ui
@@ -223,6 +224,16 @@ fn health_chip(ui: &mut Ui, scene: &mut Scene<'_>) {
             .state
             .select(crate::app::state::Selection::Broker(broker.id));
     }
+}
+
+/// The health's words, then with fewer phrases: the controller's id gives way first, because it is no bad news.
+fn shorter_and_shorter(words: &str) -> Vec<String> {
+    let phrases = words.split(" · ");
+    let news: Vec<&str> = phrases
+        .filter(|one| !one.starts_with("controller"))
+        .collect();
+    let fewer = (1..=news.len()).rev().map(|kept| news[..kept].join(" · "));
+    std::iter::once(words.to_owned()).chain(fewer).collect()
 }
 
 /// Said in red, always in sight: nobody is asked for a password.

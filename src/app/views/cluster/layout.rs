@@ -7,6 +7,8 @@ use crate::app::theme::{cluster as measure, space};
 
 /// Brokers that stand one below the other; more stand in two columns.
 const STACKED: usize = 4;
+/// A card needs room for its head and one row of tiles.
+const LEAST_CARD_HEIGHT: f32 = measure::HEAD + measure::TILE_NAMED;
 
 /// How much of each replica a card shows: the most that fits on every card.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -113,6 +115,19 @@ impl Layout {
         brokers <= STACKED
     }
 
+    /// The height that the cards of so many brokers need at least.
+    pub fn least_height(brokers: usize) -> f32 {
+        Layout::per_column(brokers) as f32 * (LEAST_CARD_HEIGHT + space::XS) - space::XS
+    }
+
+    fn per_column(brokers: usize) -> usize {
+        if Layout::stacks(brokers) {
+            brokers.max(1)
+        } else {
+            brokers.div_ceil(2)
+        }
+    }
+
     /// Boxes below each other in a column beside the cards, around their middle: as many of `count` as have room.
     pub fn beside(&self, side: Rect, size: [f32; 2], count: usize) -> Vec<Rect> {
         let least = size[1] + measure::GAP;
@@ -140,7 +155,11 @@ impl Layout {
     /// Lays out one card per entry of `held`, its replicas by topic. Cards move together where some have no room.
     pub fn new(area: Rect, held: &[Vec<usize>]) -> Layout {
         let layout = Layout::apart(area, held, measure::GAP);
-        if layout.fit.room < most(held) {
+        let squeezed = layout
+            .cards
+            .iter()
+            .any(|card| card.height() < LEAST_CARD_HEIGHT);
+        if squeezed || layout.fit.room < most(held) {
             Layout::apart(area, held, space::XS)
         } else {
             layout
@@ -150,11 +169,7 @@ impl Layout {
     fn apart(area: Rect, held: &[Vec<usize>], least: f32) -> Layout {
         let brokers = held.len().max(1);
         let stacked = Layout::stacks(brokers);
-        let each = if stacked {
-            brokers
-        } else {
-            brokers.div_ceil(2)
-        };
+        let each = Layout::per_column(brokers);
         let gutter = match brokers {
             1 => 0.0,
             _ if stacked => measure::GUTTER,
@@ -305,6 +320,17 @@ mod tests {
     }
 
     #[test]
+    fn every_card_keeps_its_head_and_its_replicas_at_the_least_height() {
+        for brokers in 1..=10 {
+            let size = vec2(480.0, Layout::least_height(brokers));
+            let area = Rect::from_min_size(pos2(200.0, 80.0), size);
+            for rows in [0, 1, 9, 900] {
+                check(area, &vec![vec![rows]; brokers]);
+            }
+        }
+    }
+
+    #[test]
     fn three_thousand_partitions_on_ten_brokers_have_room_in_a_small_window() {
         let area = Rect::from_min_size(pos2(212.0, 190.0), vec2(756.0, 357.0));
         let layout = Layout::new(area, &vec![vec![270, 360, 90, 180]; 10]);
@@ -362,6 +388,7 @@ mod tests {
         let layout = Layout::new(area, held);
         for (nth, card) in layout.cards.iter().enumerate() {
             assert!(area.expand(0.5).contains_rect(*card), "{held:?}: {card:?}");
+            assert!(card.height() >= LEAST_CARD_HEIGHT, "{held:?}: {card:?}");
             assert!(!card.shrink(0.5).intersects(layout.gutter), "{held:?}");
             for other in &layout.cards[nth + 1..] {
                 assert!(!card.shrink(0.5).intersects(*other), "{held:?}");

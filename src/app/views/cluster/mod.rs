@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use egui::{Align, Layout as Place, Rect, Sense, Ui, UiBuilder};
+use egui::{Align, Layout as Place, Rect, ScrollArea, Sense, Ui, UiBuilder, vec2};
 
 use super::View;
 use super::topics::stepped;
@@ -99,31 +99,62 @@ impl Cluster {
             self.above(ui, scene);
         }
         ui.add_space(space::S);
-        step(scene);
+        let stepped = step(scene);
         let picture = scene.picture.clone();
         let filter = self.filter.trim().to_lowercase();
         let internal = scene.state.remembered.internal_topics;
         let rows = rows::rows(&picture.topics, &filter, internal);
-        let none = Vec::new();
-        let of = |id: BrokerId| rows.get(&id).unwrap_or(&none);
-        let held = picture.brokers.iter().map(|b| heatmap::by_topic(of(b.id)));
+        let held = picture
+            .brokers
+            .iter()
+            .map(|b| heatmap::by_topic(rows_of(&rows, b.id)));
         let held: Vec<Vec<usize>> = held.collect();
-        let (sides, foot, below) = split(ui, scene, &held);
+        let least = Layout::least_height(held.len()) + LEGEND;
+        let (room, below) = split(ui, scene, &held, least);
+        if room.height() >= least {
+            self.diagram(ui, scene, &rows, &held, room);
+        } else {
+            // Banners have taken the room: the cards scroll rather than overlap.
+            let mut ui = ui.new_child(UiBuilder::new().max_rect(room));
+            let scrolled = ScrollArea::vertical().min_scrolled_height(0.0);
+            scrolled.show(&mut ui, |ui| {
+                let (_, room) = ui.allocate_space(vec2(ui.available_width(), least));
+                let layout = self.diagram(ui, scene, &rows, &held, room);
+                if let Some(nth) = stepped {
+                    ui.scroll_to_rect(layout.cards[nth], None);
+                }
+            });
+        }
+        fault_card::draw(ui, scene, below);
+        ui.allocate_rect(room.union(below), Sense::hover());
+    }
+
+    /// Draws the cards, what stands beside them and the legend into `room`.
+    fn diagram(
+        &mut self,
+        ui: &mut Ui,
+        scene: &mut Scene<'_>,
+        rows: &BTreeMap<BrokerId, Vec<Row<'_>>>,
+        held: &[Vec<usize>],
+        room: Rect,
+    ) -> Layout {
+        let picture = scene.picture.clone();
+        let (sides, foot) = parts(scene, room);
         let area = sides.brokers;
-        let layout = Layout::new(area, &held);
+        let layout = Layout::new(area, held);
         let logs = rows.values().flatten().map(heatmap::log_bytes);
         let largest = logs.max().unwrap_or(0);
         let metrics = lane_paint::metrics(ui.ctx().pixels_per_point());
         let passed_ms = scene.now.since_us(picture.time) / 1_000;
         let counts = wires::Counts::beside(&layout.cards);
-        Cards::new(&layout, &rows, &counts).surround(ui, scene, &sides);
+        Cards::new(&layout, rows, &counts).surround(ui, scene, &sides);
         if !scene.is_remote() {
             wires::draw(ui, scene, &layout, sides.have_groups(), &counts);
         }
         for (broker, rect) in picture.brokers.iter().zip(&layout.cards) {
             let card = Card {
                 broker,
-                rows: of(broker.id),
+                rows: rows_of(rows, broker.id),
                 rect: *rect,
                 fit: &layout.fit,
                 largest,
@@ -132,9 +163,9 @@ impl Cluster {
             };
             card.draw(ui, scene);
         }
-        marks::draw(ui, scene, &rows, &layout);
+        marks::draw(ui, scene, rows, &layout);
         drag::draw(ui, scene, &layout);
-        look_at(scene, &rows, &layout);
+        look_at(scene, rows, &layout);
         if rows.is_empty() {
             let below = area.with_min_y(layout.gutter.bottom());
             ui.scope_builder(UiBuilder::new().max_rect(below), |ui| {
@@ -153,9 +184,7 @@ impl Cluster {
             full: rows.values().any(|rows| rows.len() > layout.fit.room),
         };
         legend.draw(ui, foot);
-        fault_card::draw(ui, scene, below);
-        let whole = Rect::from_min_max(sides.clients.min, below.max);
-        ui.allocate_rect(whole, Sense::hover());
+        layout
     }
 
     /// The title and the metrics of klar's own cluster.
@@ -175,29 +204,33 @@ impl Cluster {
     }
 }
 
-/// The sides of the picture, the room of its legend, and below it that of a fault's card: it costs the picture no detail.
-fn split(ui: &Ui, scene: &Scene<'_>, held: &[Vec<usize>]) -> (Sides, Rect, Rect) {
-    let parts = |whole: Rect| {
-        let (area, foot) = whole.split_top_bottom_at_y(whole.bottom() - LEGEND);
-        (ends::sides(scene.picture, area), foot)
-    };
-    let detail = |whole: Rect| {
-        let (sides, _) = parts(whole);
+fn rows_of<'a, 'b>(rows: &'a BTreeMap<BrokerId, Vec<Row<'b>>>, id: BrokerId) -> &'a [Row<'b>] {
+    rows.get(&id).map_or(&[], Vec::as_slice)
+}
+
+/// The sides of the picture, and the room of its legend.
+fn parts(scene: &Scene<'_>, room: Rect) -> (Sides, Rect) {
+    let (area, foot) = room.split_top_bottom_at_y(room.bottom() - LEGEND);
+    (ends::sides(scene.picture, area), foot)
+}
+
+/// The room of the picture, and below it that of a fault's card, which costs the picture neither detail nor its `least` height.
+fn split(ui: &Ui, scene: &Scene<'_>, held: &[Vec<usize>], least: f32) -> (Rect, Rect) {
+    let detail = |room: Rect| {
+        let (sides, _) = parts(scene, room);
         std::mem::discriminant(&Layout::new(sides.brokers, held).fit.detail)
     };
     let whole = ui.available_rect_before_wrap();
-    let fits = |less: Rect| detail(less) == detail(whole);
-    let (whole, below) = fault_card::split(ui, scene, whole, fits);
-    let (sides, foot) = parts(whole);
-    (sides, foot, below)
+    let fits = |less: Rect| less.height() >= least && detail(less) == detail(whole);
+    fault_card::split(ui, scene, whole, fits)
 }
 
-/// Moves the selection through the brokers as the arrow keys asked.
-fn step(scene: &mut Scene<'_>) {
+/// Moves the selection through the brokers as the arrow keys asked. Returns the place of the broker it moved to.
+fn step(scene: &mut Scene<'_>) -> Option<usize> {
     let by = std::mem::take(&mut scene.state.row_step);
     let brokers = &scene.picture.brokers;
     if by == 0 || brokers.is_empty() {
-        return;
+        return None;
     }
     let selected = match scene.state.selection {
         Selection::Broker(id) => brokers.iter().position(|broker| broker.id == id),
@@ -205,6 +238,7 @@ fn step(scene: &mut Scene<'_>) {
     };
     let next = stepped(selected, by, brokers.len());
     scene.state.select(Selection::Broker(brokers[next].id));
+    Some(next)
 }
 
 impl Cluster {
