@@ -196,7 +196,7 @@ impl Group {
     /// Every partition it has committed, owns or subscribes to.
     fn places(&self, picture: &Picture) -> BTreeSet<(String, i32)> {
         let committed = self.offsets.iter().map(|o| (o.topic.clone(), o.partition));
-        let assigned = self.members.iter().flat_map(|member| &member.assigned);
+        let assigned = self.members.iter().flat_map(Member::owned);
         let assigned = assigned.flat_map(|a| a.partitions.iter().map(|p| (a.topic.clone(), *p)));
         let subscribed = self.members.iter().flat_map(|member| &member.subscribed);
         let topics = subscribed.filter_map(|name| picture.topics.iter().find(|t| t.name == *name));

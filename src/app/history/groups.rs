@@ -391,7 +391,7 @@ impl Kept {
     fn take_owners(&mut self, now: Time, group: &GroupSnapshot) {
         let mut owners: BTreeMap<&str, BTreeMap<PartitionIndex, &str>> = BTreeMap::new();
         for member in &group.members {
-            for assigned in &member.assigned {
+            for assigned in member.owned() {
                 let topic = owners.entry(&assigned.topic).or_default();
                 topic.extend(assigned.partitions.iter().map(|p| (*p, member.id.as_str())));
             }
@@ -465,7 +465,7 @@ fn owned(group: &GroupSnapshot) -> u64 {
     let mut hasher = DefaultHasher::new();
     for member in &group.members {
         member.id.hash(&mut hasher);
-        for assigned in &member.assigned {
+        for assigned in member.owned() {
             assigned.topic.hash(&mut hasher);
             for partition in &assigned.partitions {
                 partition.0.hash(&mut hasher);

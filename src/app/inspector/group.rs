@@ -167,10 +167,10 @@ fn owns(member: &GroupMember) -> String {
         let partitions: Vec<String> = partitions.collect();
         format!("{} {}", assigned.topic, partitions.join(", "))
     };
-    if member.assigned.iter().all(|a| a.partitions.is_empty()) {
+    if member.owned().all(|a| a.partitions.is_empty()) {
         "nothing".to_owned()
     } else {
-        let topics: Vec<String> = member.assigned.iter().map(topic).collect();
+        let topics: Vec<String> = member.owned().map(topic).collect();
         topics.join("; ")
     }
 }

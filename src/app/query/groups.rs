@@ -244,7 +244,7 @@ pub fn idle_sentence(
 ) -> Option<String> {
     let idle = group.members.iter().zip(names);
     let idle: Vec<(&GroupMember, &String)> = idle
-        .filter(|(member, _)| member.assigned.iter().all(|a| a.partitions.is_empty()))
+        .filter(|(member, _)| member.owned().all(|a| a.partitions.is_empty()))
         .collect();
     let (first, name) = idle.first()?;
     let who = match idle.len() {

@@ -157,8 +157,7 @@ pub const WORDS: &[Word] = &[
         example: |here| {
             let (_, member, name) = here.member()?;
             let owned = member
-                .assigned
-                .iter()
+                .owned()
                 .map(|one| one.partitions.len())
                 .sum::<usize>();
             Some(format!(

@@ -49,7 +49,7 @@ impl<'a> Reader<'a> {
     fn owned(&self) -> Vec<(&'a str, PartitionIndex)> {
         match self {
             Reader::Group(group) => {
-                let assigned = group.members.iter().flat_map(|member| &member.assigned);
+                let assigned = group.members.iter().flat_map(|member| member.owned());
                 let each = assigned.flat_map(|one| {
                     let partitions = one.partitions.iter();
                     partitions.map(|partition| (one.topic.as_str(), *partition))
