@@ -1,8 +1,8 @@
 //! Joins what several brokers show of the same topics.
 //!
 //! The list of topics comes from the broker that has applied the most metadata, a partition from the leader that this
-//! metadata names, and a replica from the broker that holds it, or from its files once that broker is dead. A topic
-//! that no broker changed keeps its allocation.
+//! metadata names (without a leader, from the replica that got furthest), and a replica from the broker that holds it, or
+//! from its files once that broker is dead. A topic that no broker changed keeps its allocation.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -171,6 +171,15 @@ fn fuse_partition(base: &PartitionSnapshot, sources: &[Source]) -> PartitionSnap
     let leader = base.leader.and_then(shown_by);
     let living_leader = leader.filter(|(alive, _)| *alive);
     let living_leader = living_leader.map(|(_, partition)| partition);
+    // Without a leader, the replica that got furthest stands in: the base broker may have no replica.
+    let furthest = || {
+        let held = base.replicas.iter().filter_map(|one| shown_by(one.broker));
+        held.max_by_key(|(alive, partition)| {
+            let epoch = partition.epochs.last().map(|(epoch, _)| *epoch);
+            (epoch, partition.high_watermark, *alive)
+        })
+    };
+    let leader = leader.or_else(furthest);
     let leader = leader.map_or(base, |(_, partition)| partition);
     let replicas = base.replicas.iter().map(|known| {
         let broker = known.broker;

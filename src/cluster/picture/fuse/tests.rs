@@ -316,6 +316,18 @@ fn a_follower_is_not_shown_ahead_of_its_leader() {
 }
 
 #[test]
+fn a_partition_without_a_leader_keeps_the_offsets_of_its_furthest_replica() {
+    let pictures = [picture(1, 9, None, 1), picture(2, 8, Some(2), 848)];
+    let snapshot = fused(&[
+        seen(1, &RUNNING, Some(&pictures[0])),
+        seen(2, &BrokerState::Killed, Some(&pictures[1])),
+    ]);
+    let partition = &snapshot.topics[0].partitions[0];
+    assert_eq!(partition.leader, None);
+    assert_eq!(partition.high_watermark, Offset(847));
+}
+
+#[test]
 fn a_transaction_is_as_its_coordinator_shows_it_and_a_dead_one_counts_while_nobody_took_over() {
     use crate::ids::{ProducerEpoch, ProducerId};
     use crate::inspect::TransactionState;
