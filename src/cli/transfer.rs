@@ -11,6 +11,7 @@ use serde::Deserialize;
 use super::control::{CtlError, carry_out, snapshot};
 use super::interrupt;
 use super::print::print_line;
+use crate::inspect::amounts::counted;
 use crate::inspect::{Command, TransferSnapshot, TransferState};
 
 /// Between two looks whether somebody pressed Ctrl-C.
@@ -101,5 +102,5 @@ fn find(
 
 fn line(transfer: &TransferSnapshot) -> String {
     let percent = transfer.done.min(transfer.of) * 100 / transfer.of.max(1);
-    format!("{percent} %, {} records", transfer.records)
+    format!("{percent} %, {}", counted(transfer.records, "record"))
 }

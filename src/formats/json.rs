@@ -203,6 +203,15 @@ pub fn check(text: &str, line: u64) -> Result<(), Wrong> {
     checked.map_err(|error| in_words(&error, text, line))
 }
 
+/// Whether a text begins with an object or array that is valid to its end, or to where the text is cut.
+pub fn begins_well(text: &str) -> bool {
+    let mut values = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>();
+    let is_broken = values
+        .next()
+        .is_some_and(|first| first.is_err_and(|error| !error.is_eof()));
+    text.trim_start().starts_with(['{', '[']) && !is_broken
+}
+
 fn in_words(error: &serde_json::Error, text: &str, line: u64) -> Wrong {
     let message = error.to_string();
     let message = message.split(" at line ").next().unwrap_or_default();

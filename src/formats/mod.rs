@@ -55,6 +55,13 @@ pub struct FileRecord {
     pub line: u64,
 }
 
+impl FileRecord {
+    /// The timestamp that retention counts from. Kafka's −1 means none: such a record is as old as its segment's file.
+    pub fn dated_ms(&self) -> Option<i64> {
+        self.timestamp_ms.filter(|ms| *ms >= 0)
+    }
+}
+
 /// Something in a file that cannot become a record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Wrong {

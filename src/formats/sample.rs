@@ -319,21 +319,48 @@ impl Columns<'_> {
     }
 }
 
-fn of_json(text: &str, is_whole: bool, mut reading: FileReading) -> Result<Found, Wrong> {
-    let is_array = reading.format == Some(FileFormat::JsonArray);
-    let first = text.lines().find(|line| !line.trim().is_empty());
-    let first = first.map(|line| line.trim_end().trim_end_matches(','));
-    let is_per_line = !is_array && first.is_some_and(|line| json::check(line, 1).is_ok());
+/// Whether the first line is a whole value, or is broken and followed by a line that is a whole object.
+fn is_one_value_per_line(text: &str) -> bool {
+    let is_value = |line: &str| json::check(line, 1).is_ok();
+    let mut lines = json_lines(text)
+        .map(|(_, line)| line)
+        .filter(|line| !line.is_empty());
+    let is_object = |line: &str| line.starts_with('{') && is_value(line);
+    lines.next().is_some_and(is_value)
+        || !json::begins_well(text) && lines.next().is_some_and(is_object)
+}
+
+/// Lines with their numbers, without the commas that they keep when they are cut out of an array.
+fn json_lines(text: &str) -> impl Iterator<Item = (u64, &str)> {
+    (1..).zip(
+        text.lines()
+            .map(|line| line.trim_end().trim_end_matches(',')),
+    )
+}
+
+/// The JSON values of a text, each with the line that it begins on.
+fn values_of(text: &str, is_array: bool) -> Vec<(u64, String)> {
     let (mut values, mut at, mut found) = (Values::new(is_array), 0, Vec::new());
     while at < text.len() {
         let (used, value) = values.read(&text[at..]);
         at += used;
-        if let Some(Ok((line, value))) = value
-            && json::check(&value, line).is_ok()
-        {
-            found.push((line, value));
-        }
+        found.extend(value.and_then(Result::ok));
     }
+    found
+}
+
+fn of_json(text: &str, is_whole: bool, mut reading: FileReading) -> Result<Found, Wrong> {
+    let is_array = reading.format == Some(FileFormat::JsonArray);
+    let is_per_line = !is_array && is_one_value_per_line(text);
+    let mut found = if is_per_line {
+        // Line by line, because a broken value would swallow those after it.
+        json_lines(text)
+            .map(|(number, line)| (number, line.trim_start().to_owned()))
+            .collect()
+    } else {
+        values_of(text, is_array)
+    };
+    found.retain(|(line, value)| json::check(value, *line).is_ok());
     if let (true, Some(start)) = (found.is_empty() && !is_whole, text.find('{')) {
         // The first object is longer than the sample. The names at its beginning say what it is.
         found.push((1, text[start..].to_owned()));

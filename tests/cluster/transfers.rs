@@ -376,3 +376,35 @@ fn a_killed_broker_neither_loses_nor_doubles_nor_reorders_records() {
         );
     }
 }
+
+#[test]
+fn an_import_warns_of_retention_for_old_records_and_not_for_undated_ones() {
+    let dir = fresh_dir();
+    let klar = Klar::on(dir.path());
+    klar.ctl_ok(&["topics", "create", "orders"]);
+    for (timestamp, warns) in [
+        ("1969-12-31T23:59:59.999Z", false),
+        ("2001-01-01T00:00:00.000Z", true),
+    ] {
+        let text = format!(r#"{{"timestamp":"{timestamp}","key":null,"value":"x"}}"#);
+        let path = file(dir.path(), "one.jsonl", &text);
+        let said = klar.ctl_ok(&["produce", "orders", "--file", &path]);
+        assert_eq!(said.contains("Retention will delete"), warns, "{said}");
+    }
+}
+
+#[test]
+fn a_wrong_first_line_is_skipped_like_any_other() {
+    let dir = fresh_dir();
+    let klar = Klar::on(dir.path());
+    let text = "{bad\n{\"key\":\"a\",\"value\":\"1\"}\n{\"key\":\"b\",\"value\":\"2\"}\n";
+    let path = file(dir.path(), "cut.jsonl", text);
+    let said = klar.ctl_ok(&["produce", "cut", "--file", &path, "--skip-wrong"]);
+    assert!(
+        said.contains("Left out: 1 ") && said.contains("line 1"),
+        "{said}"
+    );
+    let records = read(&klar, "cut");
+    let keys: Vec<_> = records.iter().map(|record| &record["key"]).collect();
+    assert_eq!(keys, ["a", "b"]);
+}

@@ -24,7 +24,7 @@ use crate::cluster::link::{Progress, TransferEnd};
 use crate::cluster::way::{Driver, Way};
 use crate::formats::{FileRecord, SAMPLE_BYTES, Wrong, sample};
 use crate::ids::{PartitionIndex, Time};
-use crate::inspect::amounts::counted;
+use crate::inspect::amounts::{count, counted};
 use crate::inspect::{Acks, Done, Failure, FileReading, ImportPlan, PartitionBy, ProducerSettings};
 use crate::system::open_regular;
 
@@ -305,7 +305,7 @@ impl<'a> Import<'a> {
                 return self.end(Over::Failed(failure));
             }
             let line = record.line;
-            self.oldest_ms = self.oldest_ms.min(record.timestamp_ms.unwrap_or(i64::MAX));
+            self.oldest_ms = self.oldest_ms.min(record.dated_ms().unwrap_or(i64::MAX));
             let sent = self.producer.send(
                 now,
                 ProducerRecord {
@@ -349,7 +349,7 @@ impl<'a> Import<'a> {
                 let so_far = match before {
                     0 => "Nothing before it was written".to_owned(),
                     1 => "The record before it was written".to_owned(),
-                    many => format!("The {many} records before it were written"),
+                    many => format!("The {} records before it were written", count(many)),
                 };
                 failure.what = format!("{}. {so_far}", failure.what);
                 failure.what_to_do = match failure.what_to_do.as_str() {
@@ -376,11 +376,11 @@ impl<'a> Import<'a> {
         let mut so_far = match before {
             0 => "None of the records before it were written".to_owned(),
             1 => "The first record of the file was written".to_owned(),
-            many => format!("The first {many} records of the file were written"),
+            many => format!("The first {} records of the file were written", count(many)),
         };
         match self.tally.written() - before {
             0 => {}
-            after => so_far += &format!(", and {after} after them"),
+            after => so_far += &format!(", and {} after them", count(after)),
         }
         let failure = refused.error.to_failure();
         let (file, line) = (name_of(&self.plan.file), refused.line);
@@ -414,8 +414,8 @@ impl<'a> Import<'a> {
         let (file, topic) = (name_of(&self.plan.file), &self.plan.topic);
         let by_partition = self.tally.written_by_partition();
         let places = by_partition.iter();
-        let places =
-            places.map(|(partition, records)| format!("{records} in partition {partition}"));
+        let places = places
+            .map(|(partition, records)| format!("{} in partition {partition}", count(*records)));
         let places: Vec<String> = places.collect();
         let written = counted(self.tally.written(), "record");
         let mut sentence = match places.len() {
@@ -441,7 +441,7 @@ impl<'a> Import<'a> {
         if let Some(first) = &self.first_wrong {
             sentence += &format!(
                 " Left out: {} that cannot be read; the first: {first}.",
-                self.wrong
+                count(self.wrong)
             );
         }
         for note in notes {

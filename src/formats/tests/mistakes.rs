@@ -189,3 +189,25 @@ fn an_encoding_that_cannot_be_known_is_asked_for() {
     let error = found[1].clone().unwrap_err().to_string();
     assert!(error.starts_with("line 3: `FC` is not UTF-8"), "{error}");
 }
+
+#[test]
+fn a_broken_first_line_costs_no_other_line_and_a_value_that_spans_lines_is_not_broken() {
+    let good = "{\"key\":\"a\",\"value\":\"1\"}\n";
+    for first in ["{bad", "\"key\":\"z\"}", "{\"rows\":"] {
+        for is_whole in [true, false] {
+            let text = format!("{first}\n{good}{good}");
+            let read = sample(
+                "x.jsonl",
+                text.as_bytes(),
+                is_whole,
+                &FileReading::default(),
+            );
+            let read = read.unwrap();
+            assert_eq!(shown(&read)[..2], ["a = 1"; 2], "{first}");
+            assert_eq!(read.wrong.map(|wrong| wrong.line), Some(1), "{first}");
+        }
+    }
+    let cut = format!("{{\"rows\":[\n{good},{good}");
+    let read = sample("x.json", cut.as_bytes(), false, &FileReading::default()).unwrap();
+    assert_eq!(shown(&read), Vec::<String>::new());
+}

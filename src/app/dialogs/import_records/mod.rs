@@ -19,7 +19,7 @@ use crate::app::scene::Scene;
 use crate::app::state::Dialog;
 use crate::app::theme::{self, Theme, size, space};
 use crate::app::{format, widgets};
-use crate::formats::{Sample, Wrong};
+use crate::formats::{FileRecord, Sample, Wrong};
 use crate::inspect::{Command, FileReading};
 
 /// Topics the list beside the topic's name offers; others can be typed.
@@ -303,10 +303,7 @@ impl ImportRecords {
 
 /// How long the topic keeps records, if it would soon delete some of these.
 fn deletes(form: &ImportForm, sample: &Sample, scene: &Scene<'_>) -> Option<u64> {
-    let times = sample
-        .records
-        .iter()
-        .filter_map(|record| record.timestamp_ms);
+    let times = sample.records.iter().filter_map(FileRecord::dated_ms);
     form.deletes(scene.picture, times.min()?, scene.now.as_ms())
 }
 
