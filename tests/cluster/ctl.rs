@@ -91,6 +91,22 @@ fn a_topic_is_compacted_at_once_when_asked_for() {
 }
 
 #[test]
+fn compaction_and_retention_name_the_broker_that_took_no_part() {
+    let klar = Klar::with(&["--port", "0", "--ephemeral", "--brokers", "3"]);
+    let policy = "cleanup.policy=compact,delete";
+    let settings = ["--replication-factor", "3", "--config", policy];
+    klar.ctl_ok(&[&["topics", "create", "t"][..], &settings].concat());
+    klar.ctl_ok(&["produce", "t", "--key", "k", "--value", "v"]);
+    klar.ctl_ok(&["pause", "3"]);
+    for command in ["compact", "apply-retention"] {
+        let said = klar.ctl_ok(&["topics", command, "t"]);
+        let left_out = "Broker 3 is not running and was left out.";
+        assert!(said.contains(left_out), "{said}");
+    }
+    klar.ctl_ok(&["resume", "3"]);
+}
+
+#[test]
 fn events_are_told_as_text_and_as_json_lines() {
     let dir = fresh_dir();
     let klar = Klar::on(dir.path());

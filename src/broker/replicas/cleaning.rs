@@ -393,8 +393,9 @@ impl Replicas {
         let wanted = |name: &str| topic.is_none_or(|wanted| wanted == name);
         let topics = self.topics.iter_mut();
         let topics = topics.filter(|(_, topic)| topic.settings.compact && wanted(&topic.name));
-        let mut ends = BTreeMap::new();
+        let (mut ends, mut is_compacted) = (BTreeMap::new(), false);
         for (id, topic) in topics {
+            is_compacted = true;
             for (index, partition) in (0..).zip(&mut topic.partitions) {
                 if let Some(log) = &mut partition.log {
                     // Where the disk refuses, what is sealed already is compacted.
@@ -405,6 +406,7 @@ impl Replicas {
         }
         if ends.is_empty() {
             return Err(match topic {
+                _ if is_compacted => "no running broker has a replica to compact".to_owned(),
                 None => "no topic has cleanup.policy=compact".to_owned(),
                 Some(name) if node.image.topic_named(name).is_none() => {
                     format!("there is no topic {name}")

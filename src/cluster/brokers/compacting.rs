@@ -2,11 +2,10 @@
 //!
 //! Kafka has no request for it. A broker only does earlier what it would have done once enough of a log was dirty.
 
-use tokio::sync::oneshot;
-use tokio::task::spawn_local;
-
+use super::everywhere::Answers;
 use super::{Brokers, Found};
 use crate::cluster::concluded::Concluded;
+use crate::inspect::amounts::count;
 use crate::inspect::{CommandId, Failure};
 use crate::runtime::Order;
 
@@ -20,58 +19,47 @@ pub struct Compacted {
     id: CommandId,
     topic: Option<String>,
     /// Bytes each broker saved, or why it compacts nothing.
-    saved: Vec<Result<u64, String>>,
+    saved: Answers<Result<u64, String>>,
 }
 
 impl Brokers {
     /// Has every broker compact one topic or all compacted ones, however little of them is dirty.
     pub fn compact_now(&mut self, id: CommandId, topic: Option<String>) {
-        let mut answers = Vec::new();
-        for broker in self.running() {
-            let (saved, answer) = oneshot::channel();
-            let topic = topic.clone();
-            let thread = self.members.get(&broker).and_then(|m| m.thread.as_ref());
-            // A broker that takes no orders, or ends before it answers, compacts nothing now.
-            let order = Order::Compact { topic, saved };
-            if thread.is_some_and(|thread| thread.orders.try_send(order).is_ok()) {
-                answers.push(answer);
-            }
-        }
-        let found = self.found.clone();
-        spawn_local(async move {
-            let mut saved = Vec::new();
-            for answer in answers {
-                saved.extend(answer.await);
-            }
-            let compacted = Compacted { id, topic, saved };
-            // Nobody listens when the whole program ends.
-            let _ = found.send(Found::Compacted(compacted)).await;
+        let wanted = topic.clone();
+        let order = |saved| Order::Compact {
+            topic: wanted.clone(),
+            saved,
+        };
+        self.order_everywhere(order, move |saved| {
+            Found::Compacted(Compacted { id, topic, saved })
         });
     }
 }
 
 impl Compacted {
     pub(super) fn concluded(self) -> Concluded {
-        let id = self.id;
-        let bytes: u64 = self.saved.iter().flatten().sum();
-        if self.saved.iter().any(Result::is_ok) {
+        let (id, saved) = (self.id, &self.saved);
+        let bytes: u64 = saved.given.iter().flatten().sum();
+        if saved.given.iter().any(Result::is_ok) {
             let topic = self.topic.map(|topic| format!("topic {topic}"));
             let sentence = if bytes == 0 {
                 let place = topic.as_deref().unwrap_or("any compacted topic");
                 format!("Compaction found nothing to remove in {place}. {LIMIT}")
             } else {
                 let place = topic.as_deref().unwrap_or("all compacted topics");
+                let bytes = count(bytes);
                 format!("Compaction saved {bytes} bytes of {place}, all replicas together.")
             };
-            return Concluded::done(id, sentence);
+            return Concluded::done(id, saved.with_left_out(&sentence));
         }
-        let why = self.saved.into_iter().find_map(Result::err);
+        let why = saved.given.iter().find_map(|saved| saved.clone().err());
         let failure = Failure {
             name: "NOT_COMPACTED".into(),
             what: why.unwrap_or_else(|| "no broker runs".to_owned()),
-            what_to_do: "See `klar ctl topics list`; `klar ctl topics alter TOPIC --config cleanup.policy=compact` has a \
-                         topic compacted."
-                .into(),
+            what_to_do: saved.advice(
+                "See `klar ctl topics list`; `klar ctl topics alter TOPIC --config cleanup.policy=compact` has a \
+                 topic compacted.",
+            ),
         };
         Concluded::failed(id, failure)
     }
@@ -101,7 +89,10 @@ mod tests {
             let compacted = Compacted {
                 id: CommandId(1),
                 topic: Some("t".to_owned()),
-                saved,
+                saved: Answers {
+                    given: saved,
+                    left_out: Vec::new(),
+                },
             };
             let said = match compacted.concluded().result {
                 Ok(done) => done.sentence,

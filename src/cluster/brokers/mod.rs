@@ -5,6 +5,7 @@
 
 mod commands;
 mod compacting;
+mod everywhere;
 mod files;
 pub mod member;
 pub mod murmur;

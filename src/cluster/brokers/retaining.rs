@@ -2,11 +2,10 @@
 //!
 //! Kafka has no request for it. A broker only does earlier what it would have done at its next check.
 
-use tokio::sync::oneshot;
-use tokio::task::spawn_local;
-
+use super::everywhere::Answers;
 use super::{Brokers, Found};
 use crate::cluster::concluded::Concluded;
+use crate::inspect::amounts::count;
 use crate::inspect::{CommandId, Failure};
 use crate::runtime::Order;
 
@@ -16,32 +15,19 @@ pub struct Retained {
     id: CommandId,
     topic: Option<String>,
     /// Bytes each broker deleted; `None` if it knows no such topic.
-    deleted: Vec<Option<u64>>,
+    deleted: Answers<Option<u64>>,
 }
 
 impl Brokers {
     /// Has every broker look at once for what retention deletes, of one topic or of all.
     pub fn apply_retention(&mut self, id: CommandId, topic: Option<String>) {
-        let mut answers = Vec::new();
-        for broker in self.running() {
-            let (deleted, answer) = oneshot::channel();
-            let topic = topic.clone();
-            let thread = self.members.get(&broker).and_then(|m| m.thread.as_ref());
-            // A broker that takes no orders, or ends before it answers, deletes nothing now.
-            let order = Order::Retain { topic, deleted };
-            if thread.is_some_and(|thread| thread.orders.try_send(order).is_ok()) {
-                answers.push(answer);
-            }
-        }
-        let found = self.found.clone();
-        spawn_local(async move {
-            let mut deleted = Vec::new();
-            for answer in answers {
-                deleted.extend(answer.await);
-            }
-            let retained = Retained { id, topic, deleted };
-            // Nobody listens when the whole program ends.
-            let _ = found.send(Found::Retained(retained)).await;
+        let wanted = topic.clone();
+        let order = |deleted| Order::Retain {
+            topic: wanted.clone(),
+            deleted,
+        };
+        self.order_everywhere(order, move |deleted| {
+            Found::Retained(Retained { id, topic, deleted })
         });
     }
 
@@ -54,24 +40,29 @@ impl Brokers {
 impl Retained {
     fn concluded(self) -> Concluded {
         let id = self.id;
-        let bytes: u64 = self.deleted.iter().flatten().sum();
+        let bytes: u64 = self.deleted.given.iter().flatten().sum();
         let of = match &self.topic {
             Some(topic) => format!("topic {topic}"),
             None => "all topics".to_owned(),
         };
-        if self.deleted.iter().flatten().next().is_none() {
+        if self.deleted.given.iter().flatten().next().is_none() {
             let failure = Failure {
                 name: "RETENTION_NOT_APPLIED".into(),
                 what: format!("no running broker has anything of {of}"),
-                what_to_do: "Look at the topics: `klar ctl topics list`.".into(),
+                what_to_do: self
+                    .deleted
+                    .advice("Look at the topics: `klar ctl topics list`."),
             };
             return Concluded::failed(id, failure);
         }
         let sentence = match bytes {
             0 => format!("Retention had nothing to delete of {of}."),
-            _ => format!("Retention deleted {bytes} bytes of {of}, all replicas together."),
+            _ => format!(
+                "Retention deleted {} bytes of {of}, all replicas together.",
+                count(bytes)
+            ),
         };
-        Concluded::done(id, sentence)
+        Concluded::done(id, self.deleted.with_left_out(&sentence))
     }
 }
 
@@ -93,7 +84,10 @@ mod tests {
             let retained = Retained {
                 id: CommandId(1),
                 topic: Some("t".to_owned()),
-                deleted,
+                deleted: Answers {
+                    given: deleted,
+                    left_out: Vec::new(),
+                },
             };
             let said = match retained.concluded().result {
                 Ok(done) => done.sentence,
