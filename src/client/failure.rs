@@ -45,6 +45,16 @@ impl CallError {
         CallError::Broker { code, message }
     }
 
+    /// No final answer came. `last` is the last error on the way, empty if no broker answered at all.
+    pub(super) fn timed_out(waited_ms: i64, last: &str) -> CallError {
+        let last = match last {
+            "" => "the broker was not reached",
+            error => error,
+        };
+        let last = last.to_owned();
+        CallError::TimedOut { waited_ms, last }
+    }
+
     /// Short name: Kafka's error name with its code, or klar's own.
     pub fn name(&self) -> String {
         match self {
@@ -105,6 +115,10 @@ impl CallError {
             Some(E::ProducerFenced | E::InvalidProducerEpoch) => {
                 "Start a new producer. Another one with the same transactional.id took over, somebody aborted the \
                  transaction, or it was open for longer than transaction.timeout.ms."
+            }
+            Some(E::InvalidTxnState) => {
+                "Start a new producer. The transaction has ended, probably because it was open for longer than \
+                 transaction.timeout.ms."
             }
             Some(E::InvalidTransactionTimeout) => {
                 "Choose a shorter transaction timeout, or raise transaction.max.timeout.ms of the brokers."

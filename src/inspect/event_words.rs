@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use super::amounts::counted;
+use super::amounts::{count, counted};
 use super::{Durability, EventKind, one_line};
 use crate::ids::{BrokerId, Offset, ProducerEpoch};
 
@@ -288,9 +288,10 @@ impl EventKind {
                 records_before,
                 records_after,
             } => format!(
-                "{topic}-{partition} was compacted from {} to {}: {records_after} of {} stay.",
+                "{topic}-{partition} was compacted from {} to {}: {} of {} stay.",
                 bytes(*bytes_before),
                 bytes(*bytes_after),
+                count(*records_after),
                 counted(*records_before, "record")
             ),
             LogRecovered {

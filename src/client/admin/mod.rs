@@ -205,11 +205,7 @@ impl Admin {
         for (id, operation) in &self.operations {
             let waited_ms = (now.since_us(operation.since) / 1000) as i64;
             if waited_ms >= PATIENCE_MS {
-                let last = match operation.last_error.as_str() {
-                    "" => "the broker was not reached".to_owned(),
-                    error => error.to_owned(),
-                };
-                over.push((*id, CallError::TimedOut { waited_ms, last }));
+                over.push((*id, CallError::timed_out(waited_ms, &operation.last_error)));
             } else if let Some(topic) = operation.request.leaders_topic()
                 && let Some(topic) = self.links.cluster.topics.get(topic)
                 && topic.error != 0

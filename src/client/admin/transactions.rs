@@ -193,11 +193,8 @@ impl TransactionAdmin {
         let waited_ms = (now.since_us(task.since) / 1000) as i64;
         let missing = self.missing(&task.request);
         if waited_ms >= PATIENCE_MS {
-            let last = match task.last_error.as_str() {
-                "" => "the broker was not reached".to_owned(),
-                error => error.to_owned(),
-            };
-            self.finish(Err(CallError::TimedOut { waited_ms, last }));
+            let error = CallError::timed_out(waited_ms, &task.last_error);
+            self.finish(Err(error));
         } else if let Some(error) = missing.filter(|_| waited_ms >= UNKNOWN_TOPIC_PATIENCE_MS) {
             self.finish(Err(error));
         } else {

@@ -347,8 +347,14 @@ impl Consumer {
         self.questions.retain(|question| {
             let waited_ms = (now.since_us(question.since) / 1000) as i64;
             let error = if waited_ms >= patience_ms {
-                let last = question.last_error.clone();
-                Some(CallError::TimedOut { waited_ms, last })
+                let (topic, partition) = &question.place;
+                let last = match cluster.partition(topic, *partition) {
+                    Some(known) if known.leader.is_none() => {
+                        format!("{topic}-{partition} has no leader")
+                    }
+                    _ => question.last_error.clone(),
+                };
+                Some(CallError::timed_out(waited_ms, &last))
             } else {
                 let topic = cluster.topics.get(&question.place.0);
                 topic.and_then(|topic| requests::unreadable(topic, question.place.1, waited_ms))

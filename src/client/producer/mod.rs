@@ -451,14 +451,7 @@ impl Producer {
     fn hopeless(&self, now: Time, topic: &str, since: Time, last: &str) -> Option<CallError> {
         let waited_ms = (now.since_us(since) / 1000) as i64;
         if waited_ms >= self.config.delivery_timeout_ms {
-            let last = match last {
-                "" => "the broker was not reached",
-                error => error,
-            };
-            return Some(CallError::TimedOut {
-                waited_ms,
-                last: last.to_owned(),
-            });
+            return Some(CallError::timed_out(waited_ms, last));
         }
         let code = self.links.cluster.topics.get(topic)?.error;
         let error = ErrorCode::from_code(code);

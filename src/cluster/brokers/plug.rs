@@ -8,6 +8,7 @@ use super::commands::{ASKED, failed, killed};
 use super::outage::{self, Files, Loss, LostRecords, Outage, Partition};
 use super::{Brokers, Concluded, Member};
 use crate::ids::{BrokerId, Offset};
+use crate::inspect::amounts::count;
 use crate::inspect::{CommandId, Durability, EventKind, PULLED, share};
 use crate::runtime::Medium;
 
@@ -200,6 +201,7 @@ fn told(brokers: u32, loss: &Loss) -> String {
         }
         _ => {
             let share = share(committed, records);
+            let records = count(records);
             format!("{records} records of {of} are in no copy any more, {share} of them committed")
         }
     };

@@ -6,6 +6,7 @@
 use crate::client::{Delivery, Producer, TransactionEvent, TransactionPhase};
 use crate::cluster::concluded::Concluded;
 use crate::ids::{Offset, PartitionIndex, Time};
+use crate::inspect::amounts::counted;
 use crate::inspect::{
     CommandId, Done, EndTransaction, Failure, TransactionalPlan, TransactionalSnapshot,
 };
@@ -358,8 +359,7 @@ impl Transacting {
                 format!("1 record: {topic}-{partition}, offset {offset}"),
                 last.clone(),
             ),
-            (1, None) => ("1 record".to_owned(), None),
-            _ => (format!("{records} records"), None),
+            _ => (counted(*records, "record"), None),
         };
         Done {
             sentence: format!("Producer {number} {did} {what}.{more}"),

@@ -58,13 +58,15 @@ impl Change {
 
     fn sentence(&self, group: &str) -> String {
         let group = one_line(group);
-        let counted = |count: usize| amounts::counted(count as u64, "offset");
+        let counted = |count: usize, one| amounts::counted(count as u64, one);
         match self {
             Change::Commit(offsets) => {
-                format!("Set {} of group {group}.", counted(offsets.len()))
+                format!("Set {} of group {group}.", counted(offsets.len(), "offset"))
             }
             Change::Forget(partitions) => {
-                format!("Group {group} forgot {}.", counted(partitions.len()))
+                // OffsetDelete does not say whether there were any.
+                let partitions = counted(partitions.len(), "partition");
+                format!("Deleted the offsets of group {group} for {partitions}, if it had any.")
             }
             Change::Delete => format!("Group {group} is deleted."),
         }
