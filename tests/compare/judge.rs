@@ -227,7 +227,7 @@ fn pause(server: &mut Server, broker: i64) {
     }
 }
 
-/// Waits until every broker knows the topics that were made: Apache Kafka's learn of them after the answer.
+/// Waits until every broker knows the topics that were made, and leads its part of them: Apache Kafka's do after the answer.
 fn wait_until_known(server: &mut Server, answer: &Value) {
     let topics = answer["topics"].as_array().into_iter().flatten();
     let made = topics.filter(|topic| topic["error_code"] == 0);
@@ -239,7 +239,12 @@ fn wait_until_known(server: &mut Server, answer: &Value) {
         for broker in server.ids() {
             let known = |server: &mut Server| {
                 let mut codes = Vec::new();
-                error_codes(&server.plain_at(broker, &request), &mut codes);
+                let described = server.plain_at(broker, &request);
+                error_codes(&described, &mut codes);
+                error_codes(
+                    &ends_of_led(server, broker, &described["topics"][0]),
+                    &mut codes,
+                );
                 codes.iter().all(|code| *code == 0)
             };
             while !known(server) && begun.elapsed() < SETTLES_WITHIN {
@@ -247,6 +252,26 @@ fn wait_until_known(server: &mut Server, answer: &Value) {
             }
         }
     }
+}
+
+/// What a broker answers about the partitions of a topic that Metadata says it leads.
+fn ends_of_led(server: &mut Server, broker: i64, topic: &Value) -> Value {
+    let partitions = topic["partitions"].as_array().into_iter().flatten();
+    let led = partitions.filter(|partition| partition["leader_id"] == broker);
+    let asked = |partition: &Value| {
+        format!(
+            "{{partition_index: {}, timestamp: -2}}",
+            partition["partition_index"]
+        )
+    };
+    let (name, asked) = (
+        &topic["name"],
+        led.map(asked).collect::<Vec<_>>().join(", "),
+    );
+    let request = format!(
+        "ListOffsets {{replica_id: -1, topics: [{{name: {name}, partitions: [{asked}]}}]}}"
+    );
+    server.plain_at(broker, &request)
 }
 
 /// Waits until no transaction is ending. EndTxn is answered before its markers are written, and the next request would race them.

@@ -70,6 +70,15 @@ fn avoid_known_differences(request: &mut Request, before: &[Step]) {
     };
     let body = &mut request.body;
     let no_member = body["generation_id"] == -1 || body["generation_id_or_member_epoch"] == -1;
+    // Two members that want different assignors would tie.
+    let is_rival = |other: &Value| {
+        let wants = &other["server_assignor"];
+        let is_another = other["member_id"] != body["member_id"] || body["member_id"] == "";
+        is_another && wants.is_string() && *wants != body["server_assignor"]
+    };
+    if body["server_assignor"].is_string() && asked().any(|other| is_rival(&other.body)) {
+        body["server_assignor"] = Value::Null;
+    }
     match request.api.name.as_str() {
         "WriteTxnMarkers" => body["markers"]
             .as_array_mut()

@@ -7,7 +7,8 @@
 //! with its own member id, where Kafka answers UNRELEASED_INSTANCE_ID until its session has expired. When a classic group
 //! migrates, the partitions that a member reported on joining count as its own, and the epochs of an empty group
 //! continue its generations (on the way back, too). A regular expression has at most 4096 bytes, and a group 256 of
-//! them. The metadata of all members of a group takes at most 8 MiB (GROUP_MAX_SIZE_REACHED).
+//! them. The metadata of all members of a group takes at most 8 MiB (GROUP_MAX_SIZE_REACHED). Of assignors with equally
+//! many votes, the first in `group.consumer.assignors` is used.
 
 use super::super::Broker;
 use super::super::coordinators::answers::{GroupAnswer, refusal_code};
