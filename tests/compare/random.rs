@@ -86,7 +86,16 @@ fn avoid_known_differences(request: &mut Request, before: &[Step]) {
             .for_each(|all| all.truncate(1)),
         // Version 0 has rebalances last a whole session. A join is then still waiting when the next member joins, and
         // Apache Kafka picks one of the two as leader by chance.
-        "JoinGroup" => request.version = request.version.max(1),
+        "JoinGroup" => {
+            request.version = request.version.max(1);
+            let had_its_id = |other: &Request| {
+                other.api.name == "ConsumerGroupHeartbeat"
+                    && other.body["member_id"] == body["member_id"]
+            };
+            if asked().any(had_its_id) {
+                body["member_id"] = json!("");
+            }
+        }
         "Produce" => spread_null_records(body),
         "DescribeProducers" => keep_first_of_each_name(body.get_mut("topics")),
         "ListOffsets"
