@@ -7,6 +7,7 @@ use super::Broker;
 use super::control::metadata_log;
 use super::effect::Effect;
 use super::parked::Waiting;
+use super::replicas::News;
 use super::replicas::upkeep::UPKEEP_INTERVAL_MS;
 use crate::ids::{Offset, Time};
 use crate::inspect::amounts::counted;
@@ -215,6 +216,8 @@ impl Broker {
             Err(why) => format!("not cleanly, the next start checks its logs ({why})"),
         };
         self.node.note(EventKind::BrokerStopped { cause });
+        // Resigning may have moved high watermarks, but no waiting request is answered any more.
+        self.replicas.news = News::default();
         self.changed += 1;
     }
 }
