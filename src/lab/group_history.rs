@@ -16,8 +16,9 @@ pub struct Group(pub u32);
 /// Readers of groups have numbers from here on, which no other reader has.
 const FIRST_READER: u32 = 1_000_000_000;
 
-/// A generation of a group, in an era: after a power loss its number may be used again.
-pub type Generation = (Group, i32, u32);
+/// A generation of a group, with the era in which a member joined it and the era since which the member has had a partition:
+/// after a power loss the generation's number may be used again, and the coordinator may not know of that partition.
+pub type Generation = (Group, i32, [u32; 2]);
 
 /// What groups were told.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -327,13 +327,13 @@ impl Member {
             // A power loss may have taken what gave it the partition: the coordinator does not know that it has it until
             // it says so.
             let given_in = self.spans.get(&key).map_or(self.joined_in, |span| span.era);
-            let era = if self.loses_acknowledged {
+            let owned_since = if self.loses_acknowledged {
                 self.joined_in.min(given_in)
             } else {
                 self.joined_in
             };
             let groups = &mut books.history.groups;
-            let at = (self.group, generation, era);
+            let at = (self.group, generation, [self.joined_in, owned_since]);
             if let Some(other) = groups.owns(at, &key, &me) {
                 let (topic, partition) = key;
                 self.broken.push(format!(
