@@ -147,7 +147,9 @@ impl Client {
                 let mut records = batch.records(1 << 24).unwrap();
                 while let Some(record) = records.next_record().unwrap() {
                     if record.offset.0 >= next {
-                        take(&record);
+                        if !batch.header().is_control() {
+                            take(&record);
+                        }
                         next = record.offset.0 + 1;
                     }
                 }

@@ -1,8 +1,9 @@
 //! Both promises to users: an earlier release's data opens completely, and code written against it keeps working.
 //!
-//! `tests/released` has a folder for each format that was ever released. Its `*.tar.gz` are data directories left by a
-//! clean stop; the `*.json` beside each says what must be read back. `ctl.json` lists commands of that release with their
-//! exit status and the JSON fields they printed: fields may be added, but none removed.
+//! `tests/released` has a folder for each release; `format-1` is that of 12957f8. Its `*.tar.gz` are data directories left
+//! by a clean stop; the `*.json` beside each says what must be read back. `ctl.json` lists commands of that release with
+//! their exit status and the JSON fields they printed: fields may be added, but none removed. The window's files are
+//! checked in `tests/window/released.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -10,6 +11,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use klar::inspect::EventKind;
+use klar::source::recording::Recording;
 use klar::wire::records::Record;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -36,6 +39,81 @@ fn format_1_of_one_broker_opens_whole() {
 #[test]
 fn format_1_of_three_brokers_opens_whole() {
     opens_whole("format-1/three-brokers");
+}
+
+#[test]
+fn one_broker_of_732e46f_opens_whole() {
+    opens_whole("732e46f/one-broker");
+}
+
+#[test]
+fn three_brokers_of_732e46f_open_whole() {
+    opens_whole("732e46f/three-brokers");
+}
+
+/// `transfers` has 38 committed records; 22 more are in aborted transactions and in one that is open past its timeout.
+#[test]
+fn transactions_of_732e46f_keep_their_outcomes() {
+    for name in ["732e46f/one-broker", "732e46f/three-brokers"] {
+        let dir = unpacked(name);
+        let klar = open(&dir.path().join("data"));
+        eventually("the open transaction is aborted", || {
+            let listed = klar.ctl(&["transactions", "list"]).stdout;
+            let listed = String::from_utf8(listed).unwrap();
+            listed.contains("CompleteAbort").then_some(())
+        });
+        for (isolation, records) in [("read_committed", 38), ("read_uncommitted", 60)] {
+            let read = klar.ctl_ok(&["consume", "transfers", "--isolation", isolation]);
+            assert_eq!(read.lines().count(), records, "{name}, {isolation}");
+        }
+    }
+}
+
+/// The copy was killed after 1,150 of 2,000 records, with its last batch stored and not yet confirmed in the journal.
+#[test]
+fn a_copy_that_732e46f_began_is_resumed() {
+    let dir = unpacked("732e46f/interrupted-copy");
+    let [source, target] = ["source", "target"].map(|name| open(&dir.path().join(name)));
+    let orders = |klar: &Klar| -> Vec<Value> {
+        let lines = klar.ctl_ok(&["consume", "orders"]);
+        let record = |line| serde_json::from_str(line).unwrap();
+        lines.lines().map(record).collect()
+    };
+    assert_eq!(orders(&target).len(), 1_150);
+    let copy = command()
+        .args(["copy", "orders", "--pseudonym", "value.email", "--yes"])
+        .args(["--data-dir", &source.ready.data_dir])
+        .args(["--to", &target.ready.bootstrap])
+        .output()
+        .unwrap();
+    assert!(copy.status.success(), "{copy:?}");
+    let mut numbers = Vec::new();
+    let mut pseudonyms = BTreeSet::new();
+    for record in orders(&target) {
+        let value: Value = serde_json::from_str(record["value"].as_str().unwrap()).unwrap();
+        numbers.push(value["order"].as_i64().unwrap());
+        pseudonyms.insert(value["email"].as_str().unwrap().to_owned());
+    }
+    numbers.sort_unstable();
+    assert_eq!(numbers, (0..2_000).collect::<Vec<_>>());
+    assert_eq!(pseudonyms.len(), 20, "both runs use the journal's key");
+    assert!(pseudonyms.iter().all(|email| !email.contains('@')));
+}
+
+#[test]
+fn a_recording_of_732e46f_opens_whole() {
+    let recording = Recording::open(&released("732e46f/failover.klar")).unwrap();
+    assert_eq!((recording.len(), recording.damage()), (100, None));
+    let last = recording.picture(99).unwrap();
+    let topics = last.topics.iter().filter(|topic| !topic.internal);
+    let topics: Vec<&str> = topics.map(|topic| topic.name.as_str()).collect();
+    assert_eq!(topics, ["pay", "positions"]);
+    assert_eq!((last.groups.len(), last.transactions.len()), (2, 1));
+    assert!(!last.lanes.is_empty());
+    let events = last.events.iter();
+    let kills = events.filter(|event| matches!(event.kind, EventKind::BrokerKilled { .. }));
+    let killed: Vec<_> = kills.map(|event| event.about().unwrap().0).collect();
+    assert_eq!(killed, [2]);
 }
 
 /// Opens a directory twice, so that what the first start wrote into it is read, too.
@@ -178,9 +256,24 @@ struct Written {
 
 #[test]
 fn commands_of_format_1_keep_their_answers() {
-    let script = fs::read(released("format-1/ctl.json")).unwrap();
-    let script: Vec<Written> = serde_json::from_slice(&script).unwrap();
+    keep_their_answers("format-1", &[]);
+}
+
+#[test]
+fn commands_of_732e46f_keep_their_answers() {
+    keep_their_answers("732e46f", &["start.toml", "records.csv"]);
+}
+
+/// Runs a release's commands in a data directory that has these of its files. `{other}` is another cluster's address.
+fn keep_their_answers(release: &str, files: &[&str]) {
+    let other = klar::Cluster::with_brokers(1).unwrap();
+    let script = fs::read_to_string(released(release).join("ctl.json")).unwrap();
+    let script = script.replace("{other}", other.bootstrap());
+    let script: Vec<Written> = serde_json::from_str(&script).unwrap();
     let dir = fresh_dir();
+    for file in files {
+        fs::copy(released(release).join(file), dir.path().join(file)).unwrap();
+    }
     let path = dir.path().to_str().unwrap();
     let klar = Klar::with(&["--port", "0", "--brokers", "3", "--data-dir", path]);
     let mut visitors = Vec::new();
@@ -191,7 +284,7 @@ fn commands_of_format_1_keep_their_answers() {
             assert!(began.elapsed() < PATIENCE, "{}: {why}", written.command);
             std::thread::sleep(Duration::from_millis(50));
         }
-        if written.command.starts_with("ctl topics create") {
+        if written.command.starts_with("ctl topics create orders") {
             read_by_a_group(&klar);
             // One visitor has gone, one stays: both are shown.
             drop(visitor(&klar));
@@ -203,15 +296,13 @@ fn commands_of_format_1_keep_their_answers() {
 impl Written {
     /// Runs it; what is not as it was.
     fn try_on(&self, klar: &Klar) -> Result<(), String> {
-        let arguments: Vec<&str> = self.command.split(' ').collect();
-        let output = match arguments[0] {
-            "ctl" => klar.ctl(&arguments[1..]),
-            _ => command()
-                .args(&arguments)
-                .current_dir(klar.dir())
-                .output()
-                .unwrap(),
-        };
+        let mut arguments: Vec<&str> = self.command.split(' ').collect();
+        if arguments[0] == "ctl" {
+            arguments.splice(1..1, ["--data-dir", &klar.ready.data_dir]);
+        }
+        let mut program = command();
+        let output = program.args(arguments).current_dir(klar.dir()).output();
+        let output = output.unwrap();
         let exit = output.status.code();
         if exit != Some(self.exit) {
             let said = String::from_utf8_lossy(&output.stderr);

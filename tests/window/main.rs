@@ -36,6 +36,7 @@ mod pictures;
 mod presenter;
 mod raster;
 mod records;
+mod released;
 mod remote;
 mod rig;
 mod shell;
