@@ -235,6 +235,13 @@ impl Joining {
         wakeups.min()
     }
 
+    /// Lets every request wait so much longer for its coordinator.
+    pub fn postpone_deadlines(&mut self, by_us: u64) {
+        for join in self.by_connection.values_mut() {
+            join.until = join.until.plus_us(by_us);
+        }
+    }
+
     /// A transaction was marked as ended in a partition.
     pub fn on_marker(&mut self, key: PartitionKey, marker: &Marker) {
         for join in self.by_connection.values_mut() {

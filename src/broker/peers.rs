@@ -181,6 +181,13 @@ impl Peers {
         self.in_flight.values().filter_map(|one| one.until).min()
     }
 
+    /// Gives every request in flight so much more time.
+    pub fn postpone_deadlines(&mut self, by_us: u64) {
+        for request in self.in_flight.values_mut() {
+            request.until = request.until.map(|until| until.plus_us(by_us));
+        }
+    }
+
     fn overdue(&self, now: Time) -> Vec<(BrokerId, PeerLane)> {
         let late = |one: &InFlight| one.until.is_some_and(|until| until <= now);
         let late = self.in_flight.iter().filter(|(_, one)| late(one));

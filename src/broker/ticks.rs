@@ -68,6 +68,19 @@ impl Broker {
         }
     }
 
+    /// The brokers could not run for so long, which must count against none of them, nor against an election or a group
+    /// member. Call it before the first input after the stall.
+    pub fn on_stall(&mut self, now: Time, stalled_us: u64) {
+        self.control.quorum.postpone_deadlines(now, stalled_us);
+        if let Some(controller) = self.control.controller_mut() {
+            controller.sessions.postpone_deadlines(stalled_us);
+        }
+        self.node.peers.postpone_deadlines(stalled_us);
+        self.replicas.postpone_deadlines(now, stalled_us);
+        self.groups.postpone_deadlines(stalled_us);
+        self.joining.postpone_deadlines(stalled_us);
+    }
+
     /// Ends the waits whose time is over.
     fn end_waits(&mut self, now: Time) {
         for connection in self.parked.due(now) {

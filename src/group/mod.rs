@@ -37,6 +37,7 @@ mod pending;
 mod record;
 mod refusal;
 mod shard;
+mod stall;
 mod topic_pattern;
 mod turn;
 

@@ -116,6 +116,11 @@ pub enum EventKind {
         times: u32,
         cause: String,
     },
+    /// A broker's thread often could not run. Reported once in each run of the cluster.
+    MachineOverloaded {
+        stalled_ms: u64,
+        within_ms: u64,
+    },
     TimePaused {
         cause: String,
     },
@@ -409,6 +414,7 @@ impl EventKind {
             | BrokerPaused { .. }
             | LinkSlowed { .. }
             | PortsTaken { .. }
+            | MachineOverloaded { .. }
             | LimitReached { .. }
             | ConnectionRefused { .. } => Severity::Warning,
             LogRecovered { cut_bytes, .. } if *cut_bytes > 0 => Severity::Warning,

@@ -131,6 +131,7 @@ impl EventKind {
             }
             ConnectionRefused { .. } | LimitReached { .. } => EventGroup::Clients,
             TimeSlowed { .. }
+            | MachineOverloaded { .. }
             | TimePaused { .. }
             | TimeResumed { .. }
             | MessageStepped { .. }

@@ -77,6 +77,15 @@ impl EventKind {
             TimeSlowed { times, cause } => {
                 format!("A second of the cluster takes {times} s: {cause}.")
             }
+            MachineOverloaded {
+                stalled_ms,
+                within_ms,
+            } => format!(
+                "The machine is overloaded: this broker was kept waiting for {} of the last {} ms. \
+                 klar extends its timeouts by such delays, so a failover takes longer.",
+                count(*stalled_ms),
+                count(*within_ms)
+            ),
             TimePaused { cause } => format!("Time stands still: {cause}."),
             TimeResumed { cause } => format!("Time goes on: {cause}."),
             MessageStepped {

@@ -108,6 +108,14 @@ impl Lanes {
         self.free_at(peer, lane, Time(0)).is_none()
     }
 
+    /// Gives every request in flight so much more time.
+    pub fn postpone_deadlines(&mut self, by_us: u64) {
+        let lanes = self.lanes.values_mut();
+        for (_, until) in lanes.filter_map(|lane| lane.in_flight.as_mut()) {
+            *until = until.plus_us(by_us);
+        }
+    }
+
     /// The lanes whose requests took too long.
     pub fn overdue(&self, now: Time) -> Vec<(BrokerId, QuorumLane)> {
         let overdue = |lane: &Lane| lane.in_flight.is_some_and(|(_, until)| until <= now);

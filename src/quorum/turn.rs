@@ -47,6 +47,25 @@ impl Quorum {
         all.min()
     }
 
+    /// Waits so much longer for the leader, for the followers, for votes and for responses.
+    pub fn postpone_deadlines(&mut self, now: Time, by_us: u64) {
+        self.lanes.postpone_deadlines(by_us);
+        let postpone = |until: &mut Time| *until = until.plus_us(by_us);
+        match &mut self.role {
+            Role::Unattached(unattached) => unattached.until.iter_mut().for_each(postpone),
+            Role::Prospective(round) | Role::Candidate(round) => postpone(&mut round.until),
+            Role::Follower(following) => postpone(&mut following.until),
+            Role::Resigned(leaving) => postpone(&mut leaving.until),
+            Role::Leader(leading) => {
+                let progress = leading.progress.values_mut();
+                let fetches = progress.map(|progress| &mut progress.last_fetch);
+                for heard in fetches.chain([&mut leading.since]) {
+                    *heard = heard.plus_us(by_us).min(now);
+                }
+            }
+        }
+    }
+
     pub(super) fn turn(&mut self, now: Time, log: &dyn LogView) {
         self.give_up_overdue(now);
         self.end_wait(now, log);

@@ -126,6 +126,13 @@ impl Progress {
         self.suspect = false;
     }
 
+    /// Takes so much time off its lag.
+    pub fn postpone_deadlines(&mut self, now: Time, by_us: u64) {
+        let later = |time: Time| time.plus_us(by_us).min(now);
+        self.last_fetch = later(self.last_fetch);
+        self.caught_up = self.caught_up.map(later);
+    }
+
     /// The high watermark waits for it.
     pub fn in_maximal_isr(&self) -> bool {
         self.in_isr || self.proposed || self.suspect

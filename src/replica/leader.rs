@@ -394,6 +394,13 @@ impl Leader {
         self.advance(now)
     }
 
+    /// Takes so much time off every follower's lag.
+    pub fn postpone_deadlines(&mut self, now: Time, by_us: u64) {
+        for follower in &mut self.followers {
+            follower.postpone_deadlines(now, by_us);
+        }
+    }
+
     /// When [`Leader::on_tick`] and then [`Leader::wanted_isr`] are to be called next; `None` when only input
     /// changes anything.
     pub fn next_wakeup(&self, now: Time) -> Option<Time> {

@@ -24,6 +24,7 @@ use super::flush::{FlushThread, Flushed};
 use super::kill::KillSwitch;
 use super::limits::{HAND_OVER_WAIT, JOIN_WAIT, STOP_WAIT, SYNC_POLL, SYNC_WAIT};
 use super::peers::Neighbours;
+use super::stalls::{StallBoard, StallWatch};
 use super::{Ended, Listeners, Report, Reports, Told, crash_message, listener, pictures};
 use crate::broker::{Broker, BrokerConfig};
 use crate::inspect::Focus;
@@ -55,6 +56,7 @@ pub struct BrokerStart {
     pub neighbours: watch::Receiver<Arc<Neighbours>>,
     /// How time passes in the cluster.
     pub courses: watch::Receiver<Course>,
+    pub stalls: Arc<StallBoard>,
     pub listeners: Listeners,
     pub medium: Medium,
     pub seed: u64,
@@ -297,6 +299,7 @@ async fn live(
         cause = obey(&driver, &mut orders) => cause,
         () = wait_to_join(&driver) => String::new(),
         () = driver.run_timer() => String::new(),
+        () = driver.watch_for_stalls() => String::new(),
         () = pictures::publish(&driver) => String::new(),
         () = pass_flushed(&driver, flushed) => String::new(),
         () = cleaner::run(&driver, cleanings, memory) => String::new(),
@@ -322,7 +325,8 @@ fn open(
     let neighbours = start.neighbours.clone();
     let (cleaner, cleanings) = CleanerQueue::new();
     let threads = (flush, cleaner);
-    let driver = Driver::new(broker, clock, threads, reports, neighbours, switch);
+    let time = (clock, StallWatch::new(Arc::clone(&start.stalls)));
+    let driver = Driver::new(broker, time, threads, reports, neighbours, switch);
     // Carries out what opening left to do and arms the timer.
     let _ = driver.drive(|_, _| ());
     Ok((driver, flushed, cleanings))
@@ -410,7 +414,7 @@ async fn follow(driver: &Driver, orders: &mut Receiver<Order>) -> (String, bool)
             Some(Order::Pause(held)) => {
                 driver.cleaner.let_others();
                 // An error is how it ends: the other end was dropped. Blocking is the point.
-                let _ = held.recv();
+                driver.pause(|| held.recv().unwrap_or(()));
             }
             None => return ("the program ends".to_owned(), false),
         }

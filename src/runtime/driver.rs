@@ -21,6 +21,7 @@ use super::kill::KillSwitch;
 use super::peers::{Neighbours, PeerEvent, Peers};
 use super::pictures::Pictures;
 use super::slot::{Answer, Slot};
+use super::stalls::StallWatch;
 use super::{Ended, Report, Reports, crash_message};
 use crate::broker::effect::Effect;
 use crate::broker::{Broker, ConnectionFacts, EventRate};
@@ -40,6 +41,7 @@ pub struct Driver {
     pub(super) pictures: Pictures,
     pub(super) frames: Shared,
     timer: Timer,
+    stalls: StallWatch,
     crash: Crash,
     /// Of clients turned away.
     refusals: RefCell<EventRate>,
@@ -72,7 +74,7 @@ struct Crash {
 impl Driver {
     pub fn new(
         broker: Broker,
-        clock: Clock,
+        (clock, stalls): (Clock, StallWatch),
         (flush, cleaner): (FlushThread, CleanerQueue),
         reports: Reports,
         neighbours: watch::Receiver<Arc<Neighbours>>,
@@ -102,6 +104,7 @@ impl Driver {
                 pictures: Pictures::default(),
                 frames,
                 timer: Timer::default(),
+                stalls,
                 crash: Crash::default(),
                 refusals: RefCell::default(),
                 next_connection: Cell::new(1),
@@ -121,6 +124,9 @@ impl Driver {
         let called = catch_unwind(AssertUnwindSafe(|| {
             let mut broker = self.broker.borrow_mut();
             let now = self.clock.now();
+            if let Some(stalled_us) = self.stalls.take_stalled_us(now) {
+                broker.on_stall(now, stalled_us);
+            }
             let result = call(&mut broker, now);
             let effects = broker.effects();
             self.pictures.broker_changed(broker.changed());
@@ -239,6 +245,33 @@ impl Driver {
                 }
             }
         }
+    }
+
+    /// Shows the other brokers' threads that this one runs, until the future is dropped.
+    pub async fn watch_for_stalls(&self) {
+        struct StopOnDrop<'a>(&'a Driver);
+        impl Drop for StopOnDrop<'_> {
+            fn drop(&mut self) {
+                self.0.stalls.stop(self.0.clock.now());
+            }
+        }
+        self.stalls.start(self.clock.now());
+        let _watched = StopOnDrop(self);
+        while let Some(due) = self.stalls.next_wakeup() {
+            self.clock.sleep_until(due).await;
+            let now = self.clock.now();
+            if let Some(overload) = self.stalls.on_wakeup(now) {
+                self.note(now, overload);
+            }
+        }
+        std::future::pending().await
+    }
+
+    /// Blocks the thread on purpose: unlike a stall, that time counts against its broker.
+    pub fn pause(&self, block: impl FnOnce()) {
+        self.stalls.stop(self.clock.now());
+        block();
+        self.stalls.start(self.clock.now());
     }
 
     /// Waits for the broker to panic or to be killed.

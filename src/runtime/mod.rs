@@ -20,6 +20,7 @@ mod peers;
 mod pictures;
 mod response;
 mod slot;
+mod stalls;
 
 use std::any::Any;
 
@@ -32,6 +33,7 @@ pub use listener::{BindError, Listeners, Port, PortRow, bind_row};
 pub use open_files::{connections_allowed, raise_limit};
 pub use peers::{Gate, Neighbours};
 pub use response::Response;
+pub use stalls::StallBoard;
 
 use crate::broker::BrokerPicture;
 use crate::ids::{BrokerId, Time};

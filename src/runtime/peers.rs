@@ -191,6 +191,8 @@ impl Peers {
         };
         let given_up = self.clock.now().plus_us(PEER_CONNECT_WAIT_US);
         let stream = tokio::select! {
+            // After a stall both are ready.
+            biased;
             connected = connecting => connected?,
             () = self.clock.sleep_until(given_up) => return Err(Loss::ConnectTimedOut),
         };

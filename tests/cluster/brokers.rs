@@ -482,3 +482,30 @@ fn a_broker_that_cannot_start_says_why() {
     assert!(said.starts_with("klar: BROKER_DID_NOT_START"), "{said}");
     assert!(said.contains("quorum-state"), "{said}");
 }
+
+/// The stall is longer than the default timeouts of sessions and of the quorum.
+#[cfg(unix)]
+#[test]
+fn a_suspended_klar_does_not_fail_over_and_still_detects_a_paused_broker() {
+    let klar = Klar::with(&["--port", "0", "--ephemeral"]);
+    klar.ctl_ok(&["topics", "create", "t", "--replication-factor", "3"]);
+    let events_of = |kinds: &[&str]| -> Vec<serde_json::Value> {
+        let events = klar.snapshot()["events"].as_array().unwrap().clone();
+        let is_wanted =
+            |event: &serde_json::Value| kinds.iter().any(|k| event["kind"]["kind"] == *k);
+        events.into_iter().filter(is_wanted).collect()
+    };
+    let failover = ["controller_changed", "broker_fenced", "isr_changed"];
+    let before = events_of(&failover);
+    assert!(!before.is_empty(), "the first election is among them");
+    klar.signal("-STOP");
+    std::thread::sleep(std::time::Duration::from_secs(4));
+    klar.signal("-CONT");
+    // A committed change of metadata comes after every election and fencing that the stall could have caused.
+    klar.ctl_ok(&["topics", "create", "later", "--replication-factor", "3"]);
+    assert_eq!(events_of(&failover), before);
+    klar.ctl_ok(&["pause", "2"]);
+    eventually("the paused broker is fenced", || {
+        events_of(&["broker_fenced"]).pop()
+    });
+}

@@ -57,6 +57,8 @@ pub struct Cluster {
     pub notes: Vec<(BrokerId, EventKind)>,
     /// A broker whose syncs of files under a path with this in it fail.
     pub unsynced: Option<(BrokerId, &'static str)>,
+    /// Milliseconds that every sync takes.
+    pub sync_ms: i64,
     nodes: BTreeMap<BrokerId, Node>,
     events: BTreeMap<(Time, u64), Event>,
     /// Who asks whom over which connection of the one that is asked.
@@ -80,6 +82,7 @@ impl Cluster {
             now: START,
             notes: Vec::new(),
             unsynced: None,
+            sync_ms: 1,
             nodes: BTreeMap::new(),
             events: BTreeMap::new(),
             lines: BTreeMap::new(),
@@ -256,7 +259,7 @@ impl Cluster {
                         *of == id && files.iter().any(holds)
                     });
                     let result = struck.map_or(Ok(()), |_| Err("on purpose".to_owned()));
-                    self.put(1, Event::Flushed(id, seed, token, result));
+                    self.put(self.sync_ms, Event::Flushed(id, seed, token, result));
                 }
                 Effect::Clean { mut cleaning, .. } => {
                     let disk = &mut self.nodes.get_mut(&id).unwrap().disk;
@@ -359,6 +362,17 @@ impl Cluster {
         let until = self.now.plus_ms(ms);
         while self.now < until {
             self.step(until);
+        }
+    }
+
+    /// No broker runs for so long. Timers that came due meanwhile fire before the frames under way arrive.
+    pub fn stall_ms(&mut self, ms: i64) {
+        self.now = self.now.plus_ms(ms);
+        for id in self.nodes.keys().copied().collect::<Vec<_>>() {
+            self.with(id, |broker, now| {
+                broker.on_stall(now, ms.unsigned_abs() * 1_000);
+                broker.on_tick(now);
+            });
         }
     }
 

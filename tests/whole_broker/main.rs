@@ -34,6 +34,7 @@ mod reads;
 mod retention;
 mod settings;
 mod snapshots;
+mod stalls;
 mod told;
 mod topic_requests;
 mod topics;

@@ -348,6 +348,7 @@ fn label(event: &Event) -> String {
         LinkHealed { to, .. } => link(to, "healed"),
         TimeSlowed { times: 1, .. } => "time at full speed".to_owned(),
         TimeSlowed { times, .. } => format!("time at 1/{times}"),
+        MachineOverloaded { .. } => "machine overloaded".to_owned(),
         TimePaused { .. } => "time stands still".to_owned(),
         TimeResumed { .. } => "time goes on".to_owned(),
         MessageStepped { to, api, .. } => match event.broker {

@@ -263,6 +263,12 @@ impl Broker {
     }
 
     fn fence_silent(&mut self, now: Time) {
+        let control = &mut self.control;
+        let is_committing = !control.committing.is_empty() || !control.syncing.is_empty();
+        if is_committing && let Some(controller) = &mut control.controller {
+            let waits = |connection| self.parked.holds(connection);
+            controller.sessions.renew_waiting(now, waits);
+        }
         if self.control.silence_due().is_none_or(|due| due > now) {
             return;
         }

@@ -126,6 +126,13 @@ impl From<Refusal> for NotHere {
 }
 
 impl Groups {
+    /// Gives the members of all groups so much more time.
+    pub fn postpone_deadlines(&mut self, by_us: u64) {
+        for coordinator in self.led.by_partition.values_mut() {
+            coordinator.shard.postpone_deadlines(by_us);
+        }
+    }
+
     /// Has leaderships checked before the verb is over.
     pub fn look_again(&mut self) {
         self.led.stale = true;

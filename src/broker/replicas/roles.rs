@@ -263,6 +263,16 @@ impl Replicas {
         }
     }
 
+    /// Gives the followers of all partitions that this broker leads so much more time to catch up.
+    pub(in crate::broker) fn postpone_deadlines(&mut self, now: Time, by_us: u64) {
+        let topics = self.topics.values_mut();
+        for partition in topics.flat_map(|topic| &mut topic.partitions) {
+            if let Role::Leader(leader) = &mut partition.role {
+                leader.postpone_deadlines(now, by_us);
+            }
+        }
+    }
+
     /// The leader's high watermark moved: consumers read on, producers are answered.
     pub(in crate::broker) fn take_leaders_high_watermark(&mut self, key: PartitionKey) {
         let Some(partition) = partition_of(&mut self.topics, key) else {

@@ -28,6 +28,7 @@ use super::concluded::Concluded;
 use super::listeners::Plan;
 use crate::broker::BrokerConfig;
 use crate::client::Address;
+use crate::cluster::MAX_BROKERS;
 use crate::ids::{BrokerId, Time};
 use crate::inspect::{
     BrokerFiles, BrokerState, CommandId, Durability, EventKind, Failure, Focus, LinkSnapshot,
@@ -36,7 +37,7 @@ use crate::inspect::{
 use crate::links::{End, Links};
 use crate::runtime::{
     BrokerStart, BrokerThread, Course, Ended, Listeners, Medium, Neighbours, Order, Port, Report,
-    Told,
+    StallBoard, Told,
 };
 use crate::storage::{MemoryFiles, Ports, RealDisk, Roster, StorageError, Unsynced};
 pub use commands::BrokerCommand;
@@ -80,6 +81,7 @@ pub struct Brokers {
     /// The wires between them.
     links: Links,
     pace: Pace,
+    stalls: Arc<StallBoard>,
     reports: mpsc::Sender<Told>,
     runs: u64,
     waits: Vec<Wait>,
@@ -121,6 +123,7 @@ impl Brokers {
             neighbours: watch::channel(Arc::default()).0,
             links: Links::default(),
             pace: Pace::new(),
+            stalls: StallBoard::new(MAX_BROKERS as usize),
             reports,
             runs: 0,
             waits: Vec::new(),
@@ -183,6 +186,7 @@ impl Brokers {
             run: self.runs,
             neighbours: self.neighbours.subscribe(),
             courses: self.pace.courses(),
+            stalls: Arc::clone(&self.stalls),
             listeners,
             medium: std::mem::replace(&mut member.medium, recipe.blank()),
             seed: chance::number(),

@@ -342,3 +342,20 @@ fn a_protocol_or_instance_that_no_record_can_hold_is_refused() {
         assert_eq!(world.state(), ClassicState::Dead, "it is found empty");
     }
 }
+
+#[test]
+fn a_stall_of_the_coordinator_extends_sessions_and_a_rebalance() {
+    let mut world = World::new();
+    let mut clients = [Client::new("a"), Client::new("b")];
+    world.stable(&mut clients);
+    let [mut a, mut b] = clients;
+    let mut c = Client::new("c");
+    let newcomer = world.begin_join(&mut c);
+    // Shorter than the five minutes that a new member may wait, and longer than every other timeout.
+    world.shard.postpone_deadlines(200_000_000);
+    world.pass(200_000);
+    let joins = [world.ask_to_join(&a), world.ask_to_join(&b)];
+    assert_eq!(world.joined(&mut a, joins[0]).members.len(), 3);
+    world.joined(&mut b, joins[1]);
+    world.joined(&mut c, newcomer);
+}

@@ -134,6 +134,25 @@ impl Sessions {
         }
     }
 
+    /// Extends every session by so much.
+    pub fn postpone_deadlines(&mut self, by_us: u64) {
+        for session in self.brokers.values_mut() {
+            session.ends = session.ends.plus_us(by_us);
+        }
+        self.looked = self.looked.plus_us(by_us);
+    }
+
+    /// Renews the sessions of brokers that wait for a response of this controller: they cannot send a heartbeat meanwhile,
+    /// however long a busy disk takes to commit their request.
+    pub fn renew_waiting(&mut self, now: Time, waits: impl Fn(ConnectionId) -> bool) {
+        self.look(now);
+        for session in self.brokers.values_mut() {
+            if session.connection.is_some_and(&waits) {
+                session.ends = session.ends.max(now.plus_ms(self.timeout_ms));
+            }
+        }
+    }
+
     /// A broker was unregistered.
     pub fn on_unregistered(&mut self, broker: BrokerId) {
         self.brokers.remove(&broker);
@@ -206,10 +225,7 @@ impl Sessions {
         let away_us = now.since_us(self.looked);
         let ordinary_us = u64::try_from(self.timeout_ms).unwrap_or(0) * 1000 / 2;
         if away_us > ordinary_us {
-            let away_us = i64::try_from(away_us).unwrap_or(i64::MAX);
-            for session in self.brokers.values_mut() {
-                session.ends = Time(session.ends.0.saturating_add(away_us));
-            }
+            self.postpone_deadlines(away_us);
         }
         self.looked = self.looked.max(now);
     }

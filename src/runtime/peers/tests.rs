@@ -338,6 +338,7 @@ fn real_broker() -> (BrokerThread, mpsc::Receiver<Told>, Port) {
         run: 7,
         neighbours: watch::channel(Arc::default()).1,
         courses: watch::channel(Course::real()).1,
+        stalls: crate::runtime::StallBoard::new(1),
         listeners,
         medium: Medium::Memory(MemoryFiles::default()),
         seed: 1,

@@ -228,3 +228,15 @@ fn a_groups_configured_times_stand_before_those_of_all_groups() {
     world.pass(5_000);
     assert!(world.shard.groups().is_empty());
 }
+
+#[test]
+fn a_stall_of_the_coordinator_extends_sessions_by_its_length() {
+    let mut world = World::new(2);
+    let mut all = [Consumer::new("a")];
+    world.settle(&mut all);
+    world.shard.postpone_deadlines(60_000_000);
+    world.pass(60_000 + SESSION_MS - 1);
+    assert_eq!(world.state(), "Stable");
+    world.pass(1);
+    assert!(world.shard.groups().is_empty());
+}

@@ -1,0 +1,272 @@
+//! Measures the time in which the brokers' threads could not run: a suspended process, a sleeping or overloaded machine.
+//!
+//! Each thread wakes at a fixed interval and publishes when it is due next. A thread that is overdue is stalled. Every broker
+//! learns of every thread's stalls, because a starved broker looks dead to the others. A broker that was killed or paused on
+//! purpose is not watched, so its silence counts in full. All times are the cluster's, so slow motion is no stall, and a
+//! system clock that jumps ahead after the machine slept is one.
+
+use std::cell::{Cell, RefCell};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering::SeqCst};
+
+use crate::ids::Time;
+use crate::inspect::EventKind;
+
+/// How often a thread shows that it runs. With [`TOLERATED_US`] it is the most that one stall can cost a broker, and a
+/// heartbeat that meets several stalls must still arrive within `broker.session.timeout.ms`.
+const INTERVAL_US: u64 = 50_000;
+/// A thread that wakes no later than this is on time.
+const TOLERATED_US: u64 = 20_000;
+/// One part in so many of another thread's stall still counts against its broker, so a thread that hangs for good is fenced.
+const COUNTED_SHARE: u64 = 20;
+/// Stalls are passed to the broker once they add up to this, because postponing visits every partition and group member.
+const REPORTED_FROM_US: u64 = 50_000;
+/// A busy broker reads the other threads' state at most this often.
+const READ_INTERVAL_US: u64 = 1_000;
+
+/// The machine is overloaded if, within this time, …
+const OVERLOAD_WINDOW_US: u64 = 10_000_000;
+/// … a thread stalls this often …
+const OVERLOAD_STALLS: u32 = 5;
+/// … and for this long in all. A single long stall is a suspended process instead.
+const OVERLOAD_STALLED_US: u64 = 2_000_000;
+
+/// The due time of a slot that no thread uses.
+const UNUSED: i64 = i64::MAX;
+
+/// How punctual the threads of one cluster are. All of them share it.
+#[derive(Debug)]
+pub struct StallBoard {
+    slots: Box<[ThreadSlot]>,
+    overload_reported: AtomicBool,
+}
+
+#[derive(Debug)]
+struct ThreadSlot {
+    /// When the thread should wake next, or [`UNUSED`].
+    due_us: AtomicI64,
+    /// The sum of the finished stalls of all threads that have used this slot.
+    stalled_us: AtomicU64,
+}
+
+/// One thread's access to the board.
+#[derive(Debug)]
+pub struct StallWatch {
+    board: Arc<StallBoard>,
+    own_slot: Cell<Option<usize>>,
+    /// Each slot's stalled time when it was last read.
+    read_us: RefCell<Vec<u64>>,
+    read_at: Cell<Time>,
+    unreported_us: Cell<u64>,
+    recent: Cell<RecentStalls>,
+}
+
+/// This thread's stalls within [`OVERLOAD_WINDOW_US`].
+#[derive(Debug, Clone, Copy, Default)]
+struct RecentStalls {
+    since: Time,
+    count: u32,
+    stalled_us: u64,
+}
+
+impl StallBoard {
+    /// A board for so many threads at a time; further ones are not watched.
+    pub fn new(threads: usize) -> Arc<StallBoard> {
+        let slot = |_| ThreadSlot {
+            due_us: AtomicI64::new(UNUSED),
+            stalled_us: AtomicU64::new(0),
+        };
+        Arc::new(StallBoard {
+            slots: (0..threads).map(slot).collect(),
+            overload_reported: AtomicBool::new(false),
+        })
+    }
+}
+
+impl ThreadSlot {
+    /// All stalled time up to now, including a stall that is not over.
+    fn total_stalled_us(&self, now: Time) -> u64 {
+        // `replace_due` writes in the opposite order, so a stall that ends meanwhile is never counted twice.
+        let finished_us = self.stalled_us.load(SeqCst);
+        finished_us + stall_us(now, self.due_us.load(SeqCst))
+    }
+
+    /// Ends the current interval, and returns for how long it was stalled.
+    fn replace_due(&self, now: Time, due_us: i64) -> u64 {
+        let stalled_us = stall_us(now, self.due_us.swap(due_us, SeqCst));
+        self.stalled_us.fetch_add(stalled_us, SeqCst);
+        stalled_us
+    }
+}
+
+fn stall_us(now: Time, due_us: i64) -> u64 {
+    let late_us = now.since_us(Time(due_us));
+    if late_us > TOLERATED_US { late_us } else { 0 }
+}
+
+impl StallWatch {
+    /// The thread is not watched before [`StallWatch::start`].
+    pub fn new(board: Arc<StallBoard>) -> StallWatch {
+        StallWatch {
+            board,
+            own_slot: Cell::new(None),
+            read_us: RefCell::default(),
+            read_at: Cell::default(),
+            unreported_us: Cell::new(0),
+            recent: Cell::default(),
+        }
+    }
+
+    /// Has this thread watched from now on. Earlier stalls do not concern it.
+    pub fn start(&self, now: Time) {
+        self.stop(now);
+        let due_us = now.plus_us(INTERVAL_US).0;
+        let claim = |slot: &ThreadSlot| {
+            let claimed = slot.due_us.compare_exchange(UNUSED, due_us, SeqCst, SeqCst);
+            claimed.is_ok()
+        };
+        let slots = &self.board.slots;
+        self.own_slot.set(slots.iter().position(claim));
+        let totals = slots.iter().map(|slot| slot.total_stalled_us(now));
+        self.read_us.replace(totals.collect());
+    }
+
+    /// From now on this thread is silent on purpose.
+    pub fn stop(&self, now: Time) {
+        if let Some(own) = self.own_slot.take() {
+            self.board.slots[own].replace_due(now, UNUSED);
+        }
+    }
+
+    /// When to call [`StallWatch::on_wakeup`] next; `None` while the thread is not watched.
+    pub fn next_wakeup(&self) -> Option<Time> {
+        let slot = &self.board.slots[self.own_slot.get()?];
+        Some(Time(slot.due_us.load(SeqCst)))
+    }
+
+    /// Shows that this thread runs. Returns an event the first time that any thread of the cluster finds the machine
+    /// overloaded.
+    pub fn on_wakeup(&self, now: Time) -> Option<EventKind> {
+        let slot = &self.board.slots[self.own_slot.get()?];
+        let stalled_us = slot.replace_due(now, now.plus_us(INTERVAL_US).0);
+        if stalled_us == 0 {
+            return None;
+        }
+        let mut recent = self.recent.get();
+        if now.since_us(recent.since) > OVERLOAD_WINDOW_US {
+            recent = RecentStalls {
+                since: Time(now.0.saturating_sub_unsigned(stalled_us)),
+                ..RecentStalls::default()
+            };
+        }
+        recent.count += 1;
+        recent.stalled_us += stalled_us;
+        self.recent.set(recent);
+        let overloaded =
+            recent.count >= OVERLOAD_STALLS && recent.stalled_us >= OVERLOAD_STALLED_US;
+        let is_first = overloaded && !self.board.overload_reported.swap(true, SeqCst);
+        is_first.then(|| EventKind::MachineOverloaded {
+            stalled_ms: recent.stalled_us / 1_000,
+            within_ms: now.since_us(recent.since) / 1_000,
+        })
+    }
+
+    /// The stalled time that this thread's broker has not been given yet, in microseconds.
+    pub fn take_stalled_us(&self, now: Time) -> Option<u64> {
+        let own = self.own_slot.get()?;
+        if now.since_us(self.read_at.get()) < READ_INTERVAL_US {
+            return None;
+        }
+        self.read_at.set(now);
+        let mut read_us = self.read_us.borrow_mut();
+        // Threads usually stall together, so the longest stall counts and not their sum.
+        let mut longest_us = 0;
+        for (index, (slot, read_us)) in self.board.slots.iter().zip(&mut *read_us).enumerate() {
+            let new_us = slot.total_stalled_us(now).saturating_sub(*read_us);
+            *read_us += new_us;
+            let counted_us = if index == own {
+                0
+            } else {
+                new_us / COUNTED_SHARE
+            };
+            longest_us = longest_us.max(new_us - counted_us);
+        }
+        self.unreported_us.update(|before| before + longest_us);
+        (self.unreported_us.get() >= REPORTED_FROM_US).then(|| self.unreported_us.take())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(ms: i64) -> Time {
+        Time::from_ms(1_000_000 + ms)
+    }
+
+    /// Two threads that started at 0, so both are due at 50 ms.
+    fn two_threads() -> [StallWatch; 2] {
+        let board = StallBoard::new(2);
+        [(); 2].map(|()| {
+            let watch = StallWatch::new(Arc::clone(&board));
+            watch.start(at(0));
+            watch
+        })
+    }
+
+    /// Wakes a thread on time until then, and adds up the milliseconds that its broker is given.
+    fn run_until(watch: &StallWatch, until: Time) -> u64 {
+        let mut stalled_us = 0;
+        while let Some(now) = watch.next_wakeup().filter(|due| *due <= until) {
+            assert_eq!(watch.on_wakeup(now), None);
+            stalled_us += watch.take_stalled_us(now).unwrap_or(0);
+        }
+        stalled_us / 1_000
+    }
+
+    #[test]
+    fn a_stall_of_the_whole_process_is_given_once_to_each_broker() {
+        for watch in two_threads() {
+            assert_eq!(watch.take_stalled_us(at(60_050)), Some(60_000_000));
+            assert_eq!(watch.on_wakeup(at(60_050)), None, "it is no overload");
+            assert_eq!(watch.take_stalled_us(at(60_060)), None);
+        }
+    }
+
+    #[test]
+    fn most_of_another_threads_stall_is_given_while_it_lasts() {
+        let [running, _starved] = two_threads();
+        assert_eq!(run_until(&running, at(1_050)), 950);
+    }
+
+    #[test]
+    fn a_thread_that_is_silent_on_purpose_is_no_stall() {
+        let [running, paused] = two_threads();
+        paused.stop(at(10));
+        assert_eq!(run_until(&running, at(5_000)), 0);
+        paused.start(at(5_000));
+        assert_eq!(paused.take_stalled_us(at(5_010)), None);
+    }
+
+    #[test]
+    fn a_slightly_late_thread_is_on_time() {
+        let [watch, other] = two_threads();
+        other.stop(at(0));
+        for now in (1..100).map(|turn| at(70 * turn)) {
+            assert_eq!(watch.take_stalled_us(now), None);
+            assert_eq!(watch.on_wakeup(now), None);
+        }
+    }
+
+    #[test]
+    fn repeated_stalls_are_reported_once_as_overload() {
+        let threads = two_threads();
+        let wakeups = (1..100).flat_map(|turn| threads.iter().map(move |watch| (watch, turn)));
+        let events = wakeups.filter_map(|(watch, turn)| watch.on_wakeup(at(250 * turn)));
+        let overload = EventKind::MachineOverloaded {
+            stalled_ms: 2_000,
+            within_ms: 2_450,
+        };
+        assert_eq!(events.collect::<Vec<_>>(), [overload]);
+    }
+}
