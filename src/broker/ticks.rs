@@ -119,6 +119,7 @@ impl Broker {
             self.control.quorum.next_wakeup(),
             self.node.peers.next_deadline(),
             self.control.controller_wakeup(),
+            self.control.startup_deadline(),
             self.control_wakeup(),
             self.replicas.next_wakeup(&self.node),
             self.control.forwards_wakeup(),

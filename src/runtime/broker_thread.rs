@@ -320,8 +320,9 @@ fn open(
     let name = format!("flush-{}", start.config.id);
     let flush = FlushThread::start(name, marks, done).map_err(|error| error.to_string())?;
     let clock = Clock::following(start.courses.clone());
-    let broker = Broker::open(start.config.clone(), disk, start.seed, clock.now())
+    let mut broker = Broker::open(start.config.clone(), disk, start.seed, clock.now())
         .map_err(|error| error.to_string())?;
+    broker.start_with_cluster(start.awaits);
     let neighbours = start.neighbours.clone();
     let (cleaner, cleanings) = CleanerQueue::new();
     let threads = (flush, cleaner);

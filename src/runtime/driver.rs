@@ -131,7 +131,8 @@ impl Driver {
             let effects = broker.effects();
             self.pictures.broker_changed(broker.changed());
             let awaits = self.awaits.get();
-            let joined = awaits > 0 && broker.is_joined(awaits);
+            let joined =
+                awaits > 0 && broker.is_joined(awaits) && !broker.is_starting_with_cluster();
             if broker.may_stop() {
                 self.may_stop.notify_one();
             }

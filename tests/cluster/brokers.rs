@@ -509,3 +509,24 @@ fn a_suspended_klar_does_not_fail_over_and_still_detects_a_paused_broker() {
         events_of(&["broker_fenced"]).pop()
     });
 }
+
+#[test]
+fn a_restarted_cluster_has_its_preferred_leaders() {
+    let dir = fresh_dir();
+    let leaders = |klar: &Klar| -> Vec<serde_json::Value> {
+        let topic = klar.snapshot()["topics"][0].clone();
+        let partitions = topic["partitions"].as_array().unwrap().iter();
+        partitions.map(|p| p["leader"].clone()).collect()
+    };
+    let mut klar = three(&dir);
+    let layout = ["--partitions", "6", "--replication-factor", "3"];
+    klar.ctl_ok(&[&["topics", "create", "t"], &layout[..]].concat());
+    let preferred = leaders(&klar);
+    let are_back = |klar: &Klar| (leaders(klar) == preferred).then_some(());
+    assert!(klar.terminate().success());
+    let klar = three(&dir);
+    eventually("preferred leaders after a stop", || are_back(&klar));
+    klar.kill();
+    let klar = three(&dir);
+    eventually("preferred leaders after a crash", || are_back(&klar));
+}

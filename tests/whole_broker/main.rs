@@ -35,6 +35,7 @@ mod retention;
 mod settings;
 mod snapshots;
 mod stalls;
+mod startup;
 mod told;
 mod topic_requests;
 mod topics;

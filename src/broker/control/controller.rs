@@ -250,6 +250,7 @@ impl Broker {
         self.settle_metadata(now);
         self.fence_silent(now);
         self.balance_leaders(now);
+        self.elect_preferred_at_startup(now);
     }
 
     /// Decides once what earlier controllers left.
@@ -312,7 +313,7 @@ impl Broker {
 
     /// Writes what the controller decided without being asked. False if that failed: it is decided anew when it is due
     /// again, and a while later if nobody else could be the controller.
-    fn decide_by_itself(&mut self, now: Time, records: &[Record], cause: &str) -> bool {
+    pub(super) fn decide_by_itself(&mut self, now: Time, records: &[Record], cause: &str) -> bool {
         if records.is_empty() {
             return true;
         }

@@ -1,7 +1,8 @@
 //! The control plane: the metadata quorum, its log and snapshots, the controller, and how this broker registers with it.
 //!
 //! [`Control`] owns it. Reading order: `quorum_log` (the quorum and the metadata log), `controller` (decide, write,
-//! apply), `telling` (the events that applied metadata makes), `registration` (heartbeats), `forwarding` (requests that
+//! apply), `telling` (the events that applied metadata makes), `registration` (heartbeats), `startup` (preferred leaders
+//! when a cluster starts), `forwarding` (requests that
 //! only the controller answers), `metadata_log`, `metadata_snapshots`, `snapshot_file` and `snapshots` (what is on disk).
 
 pub(super) mod consequences;
@@ -13,6 +14,7 @@ pub(super) mod quorum_log;
 pub(super) mod registration;
 mod snapshot_file;
 pub(super) mod snapshots;
+mod startup;
 mod telling;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -68,6 +70,7 @@ pub(super) struct Control {
     /// Those fetches are to be judged again.
     pub polls_due: bool,
     pub registration: Registration,
+    startup: Option<startup::ClusterStartup>,
     /// Requests to be passed on to the controller.
     pub forwards: VecDeque<Forward>,
     /// Producers wait for ids.
@@ -199,6 +202,7 @@ impl Control {
                 is_known: false,
                 is_out: false,
             },
+            startup: None,
             forwards: Default::default(),
             wants_producer_ids: false,
             producer_ids_at: now,

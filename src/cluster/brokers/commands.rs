@@ -160,7 +160,7 @@ impl Brokers {
             }
             self.mark_resumed(id);
         } else {
-            self.start_again(id)?;
+            self.start_again(id, 1)?;
         }
         Ok(Step::Waits(id, Until::Joined { known: true }))
     }

@@ -464,7 +464,7 @@ impl Brokers {
         }
         self.settle(id, Until::Ended);
         if again {
-            if let Err(failure) = self.start_again(id) {
+            if let Err(failure) = self.start_again(id, 1) {
                 self.fail(id, &failure);
             }
         } else {
@@ -487,10 +487,10 @@ impl Brokers {
         self.recipe.dir.join(format!("broker-{id}"))
     }
 
-    /// Starts a broker that has ended, on the directory and port it had.
-    fn start_again(&mut self, id: BrokerId) -> Result<(), Failure> {
+    /// Starts a broker that has ended, on the directory and port it had. `together` brokers start at once, this one included.
+    fn start_again(&mut self, id: BrokerId, together: usize) -> Result<(), Failure> {
         let listeners = self.member(id)?.listen_again();
-        let launched = listeners.and_then(|listeners| self.launch(id, listeners, 1));
+        let launched = listeners.and_then(|listeners| self.launch(id, listeners, together));
         launched.map_err(|error| did_not_start(id, &error.to_string()))
     }
 

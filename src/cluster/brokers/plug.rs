@@ -153,8 +153,8 @@ impl Brokers {
             self.look_for_remains(*dead);
         }
         let mut failures = Vec::new();
-        for broker in plug.again {
-            if let Err(failure) = self.start_again(broker) {
+        for &broker in &plug.again {
+            if let Err(failure) = self.start_again(broker, plug.again.len()) {
                 self.fail(broker, &failure);
                 failures.push(failure.what);
             }

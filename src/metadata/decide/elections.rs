@@ -91,13 +91,19 @@ pub fn rebalance_leaders(facts: Facts) -> Vec<Record> {
         let (all, away) = preferred.get(&broker).copied().unwrap_or_default();
         away * 100 > all * allowed
     };
+    elect_preferred(facts, unbalanced)
+}
+
+/// Gives the brokers that are `wanted` their leaderships back where they are live and in sync. At most
+/// [`MAX_REBALANCED_AT_ONCE`] records.
+pub fn elect_preferred(facts: Facts, wanted: impl Fn(BrokerId) -> bool) -> Vec<Record> {
     let mut records = draft_all(
         Live::of(facts),
         |partition| {
             let ready =
                 |broker: &BrokerId| facts.image.is_live(*broker) && partition.isr.contains(broker);
             let preferred = partition.preferred_leader().filter(ready);
-            !is_balanced(partition) && preferred.is_some_and(unbalanced)
+            !is_balanced(partition) && preferred.is_some_and(&wanted)
         },
         |draft| draft.election = Election::Preferred,
     );

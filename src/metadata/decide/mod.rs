@@ -49,7 +49,7 @@ pub use brokers::{
 pub use clients::{QUOTA_ENTITIES, alter_quotas, alter_scram};
 pub use configs::{ConfigChange, ConfigOp, alter_configs, replace_configs};
 pub use elections::{
-    ElectionType, MAX_REBALANCED_AT_ONCE, elect_leader, rebalance_leaders, settle,
+    ElectionType, MAX_REBALANCED_AT_ONCE, elect_leader, elect_preferred, rebalance_leaders, settle,
 };
 pub use liveness::Sessions;
 pub use lost_replica::lose_replica;
