@@ -22,7 +22,8 @@ pub enum PeerLane {
     Replica,
     /// A client's request passed on to the controller.
     Forward,
-    /// A transaction's coordinator has its end marked by a partition's leader (WriteTxnMarkers).
+    /// A transaction's coordinator has its end marked by a partition's leader (WriteTxnMarkers), or asks a replica for its
+    /// producers (DescribeProducers).
     Markers,
     /// A partition's leader has a transaction's coordinator count the partition in (AddPartitionsToTxn).
     Joining,

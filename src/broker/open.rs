@@ -16,6 +16,7 @@ use super::control::metadata_snapshots::MayBeLost;
 use super::control::quorum_log::QUORUM_STATE_FILE;
 use super::control::snapshots::Pace;
 use super::control::{Control, Past};
+use super::coordinators::epoch_recovery::EpochRecovery;
 use super::coordinators::groups::Groups;
 use super::coordinators::transactions::Transactions;
 use super::coordinators::waits::Waits;
@@ -154,6 +155,8 @@ impl Broker {
             changed: 1,
             shown: Shown::at_start(now),
         };
+        let is_on_disk = broker.node.config.durability != Durability::Memory;
+        broker.transactions.recovery = EpochRecovery::new(is_on_disk && !clean);
         broker.note_unsound(unfinished, found.broken);
         broker.begin(now);
         broker.tell_of_start(clean, fresh);

@@ -48,6 +48,8 @@ pub(super) enum Purpose {
     Replicate,
     /// Ends of transactions, for the partitions this broker was asked to mark.
     Markers(Vec<Marker>),
+    /// The producer epochs that a broker's replicas have seen.
+    DescribeProducers,
     /// Whether transactions may write here, for the connections that wait to.
     Join(Vec<ConnectionId>),
     /// A request that was passed on.
@@ -78,7 +80,7 @@ impl Purpose {
             | Purpose::Lost(_)
             | Purpose::ProducerIds => PeerLane::Control,
             Purpose::Replicate => PeerLane::Replica,
-            Purpose::Markers(_) => PeerLane::Markers,
+            Purpose::Markers(_) | Purpose::DescribeProducers => PeerLane::Markers,
             Purpose::Join(_) => PeerLane::Joining,
             Purpose::Forward(..) => PeerLane::Forward,
         }
@@ -97,6 +99,7 @@ impl Purpose {
             Purpose::Lost(_) => ApiKey::AssignReplicasToDirs,
             Purpose::ProducerIds => ApiKey::AllocateProducerIds,
             Purpose::Markers(_) => ApiKey::WriteTxnMarkers,
+            Purpose::DescribeProducers => ApiKey::DescribeProducers,
             Purpose::Join(_) => ApiKey::AddPartitionsToTxn,
             Purpose::Forward(forward) => forward.header.api_key,
         }
@@ -307,6 +310,7 @@ impl Broker {
             Purpose::Markers(markers) => {
                 self.on_markers_answer(now, &markers, told.version, told.body);
             }
+            Purpose::DescribeProducers => self.on_producers_described(now, from, told.body),
             Purpose::Join(connections) => {
                 self.on_join_answer(now, &connections, told.version, told.body);
             }
@@ -328,6 +332,7 @@ impl Broker {
             Purpose::ProducerIds => self.control.on_producer_ids_lost(now),
             Purpose::Replicate => self.replicas.on_replica_lost(now, peer),
             Purpose::Markers(markers) => self.on_markers_lost(now, &markers),
+            Purpose::DescribeProducers => self.transactions.markers_due = true,
             Purpose::Join(connections) => self.on_join_lost(now, &connections),
             Purpose::Forward(forward) => self.on_forward_lost(now, *forward),
         }

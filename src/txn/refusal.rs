@@ -24,6 +24,8 @@ pub enum Refusal {
     /// A new producer id is needed: ask again with one.
     #[error("no producer id is left")]
     NeedsProducerId,
+    #[error("the coordinator is still checking which producer epochs a power loss took")]
+    Recovering,
     #[error("the coordinator knows as many transactional ids as it can")]
     Full,
 }

@@ -39,6 +39,8 @@ pub struct Init {
     pub was: Option<Producer>,
     /// Somebody else decides when its transactions end.
     pub two_phase_commit: bool,
+    /// A partition may have batches of the next epoch, so a new producer needs a new producer id.
+    pub next_epoch_may_be_used: bool,
 }
 
 /// One transactional id as its coordinator has it.
@@ -183,7 +185,8 @@ impl Shard {
                 Err(Refusal::StillEnding)
             }
             _ => {
-                let spare = if before.needs_new_id(init.was) {
+                let is_unsafe = init.next_epoch_may_be_used && init.was.is_none();
+                let spare = if is_unsafe || before.needs_new_id(init.was) {
                     Some(turn.take_spare(caller.spare)?)
                 } else {
                     None
@@ -315,6 +318,26 @@ impl Shard {
             let completed = decided.transaction.completed(now);
             self.write(turn, id, completed);
         }
+    }
+
+    /// Moves each transactional id past the `highest` epoch that a partition has of its producer, if a power loss left it
+    /// behind. Returns false if one of those has to complete its transaction first: call it again then.
+    pub fn raise_epochs(
+        &mut self,
+        turn: &mut Turn,
+        now: Time,
+        highest: &BTreeMap<ProducerId, ProducerEpoch>,
+    ) -> bool {
+        let behind = self.ids.iter().filter_map(|(id, known)| {
+            let seen = highest.get(&known.transaction.producer.id)?;
+            Some((id.clone(), known.transaction.raised_past(now, *seen)?))
+        });
+        let (ending, others): (Vec<_>, Vec<_>) =
+            behind.partition(|(_, transaction)| transaction.state.is_ending());
+        for (id, raised) in others {
+            self.write(turn, &id, raised);
+        }
+        ending.is_empty()
     }
 
     /// Does what is due: aborts transactions that are open for too long, and forgets ids that nobody uses.

@@ -208,6 +208,24 @@ impl Transaction {
         })
     }
 
+    /// With the epoch after one that a partition has `seen`, which fences the producer that had it; `None` if this id is not
+    /// behind, or gets a new producer id next anyway.
+    pub(super) fn raised_past(&self, now: Time, seen: ProducerEpoch) -> Option<Transaction> {
+        use TransactionState::{CompleteAbort, CompleteCommit, Empty};
+        if seen <= self.producer.epoch || self.is_exhausted() {
+            return None;
+        }
+        let mut raised = self.clone();
+        raised.producer.epoch = ProducerEpoch(seen.0.saturating_add(1)).min(LAST_EPOCH);
+        raised.last_epoch = ProducerEpoch::NONE;
+        raised.updated_ms = now.as_ms();
+        // Otherwise the fenced producer's EndTxn would look like a retry of the older transaction's, and succeed.
+        if matches!(self.state, CompleteCommit | CompleteAbort) {
+            (raised.state, raised.began_ms) = (Empty, NEVER);
+        }
+        Some(raised)
+    }
+
     fn bumped(&self) -> Producer {
         Producer {
             id: self.producer.id,

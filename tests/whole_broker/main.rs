@@ -25,6 +25,7 @@ mod hostile;
 mod limits;
 mod line;
 mod listeners;
+mod lost_epochs;
 mod lost_replicas;
 mod markers;
 mod pictures;

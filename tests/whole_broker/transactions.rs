@@ -27,21 +27,21 @@ use super::rig::{fetch_request, produce_request};
 const TRANSACTION: i8 = 1;
 const TIMEOUT_MS: i32 = 60_000;
 /// The newest version clients ask, and the one leaders of partitions ask.
-const CLIENTS: i16 = 3;
+pub const CLIENTS: i16 = 3;
 const LEADERS: i16 = 5;
 
 /// Producer id and epoch.
-type Producer = (i64, i16);
+pub type Producer = (i64, i16);
 
 impl Cluster {
-    fn transaction_coordinator(&mut self, at: BrokerId) -> BrokerId {
+    pub fn transaction_coordinator(&mut self, at: BrokerId) -> BrokerId {
         let (error, found) = self.look_for_coordinator(at);
         assert_eq!(error, 0);
         found
     }
 
     /// Error, and who coordinates.
-    fn look_for_coordinator(&mut self, at: BrokerId) -> (i16, BrokerId) {
+    pub fn look_for_coordinator(&mut self, at: BrokerId) -> (i16, BrokerId) {
         let client = self.connect(at);
         let request = FindCoordinatorRequest {
             key_type: TRANSACTION,
@@ -71,7 +71,7 @@ impl Cluster {
     }
 
     /// Writes a record in the transaction; the error.
-    fn write_in_transaction(&mut self, by: Producer, topic: &str) -> i16 {
+    pub fn write_in_transaction(&mut self, by: Producer, topic: &str) -> i16 {
         let leader = self.leader(BrokerId(1), topic).unwrap();
         let client = self.connect(leader);
         let producer = (ProducerId(by.0), ProducerEpoch(by.1));
@@ -104,7 +104,7 @@ impl Cluster {
         (bytes, partition.last_stable_offset)
     }
 
-    fn begin(&mut self, client: Client, was: Producer) -> (i16, Producer) {
+    pub fn begin(&mut self, client: Client, was: Producer) -> (i16, Producer) {
         let request = InitProducerIdRequest {
             transactional_id: Some("x".to_owned()),
             transaction_timeout_ms: TIMEOUT_MS,
@@ -124,7 +124,13 @@ impl Cluster {
         (answer.error_code, producer)
     }
 
-    fn add_partition(&mut self, client: Client, by: Producer, topic: &str, version: i16) -> i16 {
+    pub fn add_partition(
+        &mut self,
+        client: Client,
+        by: Producer,
+        topic: &str,
+        version: i16,
+    ) -> i16 {
         let topics = vec![AddPartitionsToTxnTopic {
             name: topic.to_owned(),
             partitions: vec![0],
@@ -155,7 +161,12 @@ impl Cluster {
         result.unwrap().results_by_partition[0].partition_error_code
     }
 
-    fn end_transaction(&mut self, client: Client, by: Producer, commits: bool) -> (i16, Producer) {
+    pub fn end_transaction(
+        &mut self,
+        client: Client,
+        by: Producer,
+        commits: bool,
+    ) -> (i16, Producer) {
         let request = EndTxnRequest {
             transactional_id: "x".to_owned(),
             producer_id: by.0,
@@ -224,7 +235,7 @@ fn alone() -> (Cluster, Client) {
     (cluster, client)
 }
 
-const NOBODY: Producer = (-1, -1);
+pub const NOBODY: Producer = (-1, -1);
 
 #[test]
 fn the_first_one_to_ask_has_the_topic_made_and_everybody_finds_the_same_coordinator() {

@@ -7,9 +7,10 @@
 //! A transactional id keeps its producer id, and whoever begins with it gets the next epoch: earlier producers are fenced.
 //! What they left open is aborted first; the request waits a moment for that.
 //!
-//! Differs from Apache Kafka: in nothing.
+//! Differs from Apache Kafka: after a power loss, a transactional id skips the epochs that partitions have seen.
 
 use super::super::Broker;
+use super::super::coordinators::epoch_recovery::EpochSafety;
 use super::super::coordinators::transaction_answers::{
     TransactionAnswer, code_in, transaction_code,
 };
@@ -18,7 +19,7 @@ use super::super::dispatch::{Answer, Answered, Asked};
 use super::code_of;
 use crate::ids::{ProducerEpoch, ProducerId, Time};
 use crate::metadata::decide::next_producer_ids;
-use crate::txn::{Init, Producer};
+use crate::txn::{Init, Producer, Refusal};
 use crate::wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use crate::wire::{ErrorCode, Reader};
 
@@ -73,6 +74,7 @@ impl Broker {
         id: &str,
         request: &InitProducerIdRequest,
     ) -> Answered {
+        let epochs = self.transactions.recovery.safety(asked.now);
         let init = Init {
             timeout_ms: request.transaction_timeout_ms,
             was: (request.producer_id != NONE).then_some(Producer {
@@ -80,12 +82,16 @@ impl Broker {
                 epoch: ProducerEpoch(request.producer_epoch),
             }),
             two_phase_commit: request.enable2_pc,
+            next_epoch_may_be_used: epochs == EpochSafety::Unknown,
         };
         let allowed = transaction_config(&self.node).timeout_ms(&init);
         let begun = match allowed.map_err(transaction_code) {
             Err(error) if !id.is_empty() => Some((Err(error), vec![])),
             _ if request.keep_prepared_txn => Some((Err(ErrorCode::UnsupportedVersion), vec![])),
             _ => self.on_transaction(asked, id, |shard, turn, caller| {
+                if epochs == EpochSafety::Pending && shard.ids().contains_key(id) {
+                    return Err(Refusal::Recovering);
+                }
                 shard.init(turn, caller, id, init)
             }),
         };

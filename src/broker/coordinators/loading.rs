@@ -121,6 +121,12 @@ impl<S: State> Shards<S> {
         served.map(|(index, coordinator)| (*index, &coordinator.shard))
     }
 
+    /// The state of a partition, if it is served.
+    pub fn served_mut(&mut self, index: i32) -> Option<&mut S> {
+        let coordinator = self.by_partition.get_mut(&index)?;
+        (coordinator.stage == Stage::Active).then_some(&mut coordinator.shard)
+    }
+
     /// Whether some of what this broker coordinates is not known yet.
     pub fn is_loading(&self) -> bool {
         let mut coordinators = self.by_partition.values();

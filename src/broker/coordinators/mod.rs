@@ -2,10 +2,11 @@
 //!
 //! Reading order: `finding` (who coordinates what), `loading` (how a partition of any internal topic becomes a coordinator's
 //! state, and how that ends), `writing` (how decisions get there), `groups` (consumer groups, in `__consumer_offsets`),
-//! `transactions` and `markers` (transactions, in `__transaction_state`), `waits`, `answers` and `transaction_answers`
-//! (answers that wait until what they reveal is committed).
+//! `transactions`, `markers` and `epoch_recovery` (transactions, in `__transaction_state`), `waits`, `answers` and
+//! `transaction_answers` (answers that wait until what they reveal is committed).
 
 pub(super) mod answers;
+pub(super) mod epoch_recovery;
 pub(super) mod finding;
 mod group_config;
 pub(super) mod groups;

@@ -38,7 +38,7 @@ pub(in crate::broker) fn transaction_code(refusal: Refusal) -> ErrorCode {
         Refusal::StillEnding => ErrorCode::ConcurrentTransactions,
         Refusal::InvalidState => ErrorCode::InvalidTxnState,
         Refusal::UnknownId => ErrorCode::TransactionalIdNotFound,
-        Refusal::NeedsProducerId => ErrorCode::CoordinatorLoadInProgress,
+        Refusal::NeedsProducerId | Refusal::Recovering => ErrorCode::CoordinatorLoadInProgress,
         Refusal::Full => ErrorCode::CoordinatorNotAvailable,
     }
 }

@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use super::answers::refusal_code;
+use super::epoch_recovery::EpochRecovery;
 use super::groups::NotHere;
 use super::loading::{Shards, State};
 use super::transaction_answers::transaction_code;
@@ -41,7 +42,8 @@ pub(in crate::broker) struct Transactions {
     decided: BTreeMap<i32, VecDeque<(Offset, String)>>,
     pub(super) markers: Markers,
     /// There may be markers to be sent.
-    pub(super) markers_due: bool,
+    pub(in crate::broker) markers_due: bool,
+    pub(in crate::broker) recovery: EpochRecovery,
     fenced: EventRate,
     timed_out: EventRate,
 }
@@ -159,7 +161,7 @@ impl Broker {
         }
         let waits = match &result {
             Err(Refusal::StillEnding) => may_wait(asked),
-            Err(Refusal::NeedsProducerId) => asked.patience.get().is_some(),
+            Err(Refusal::NeedsProducerId | Refusal::Recovering) => asked.patience.get().is_some(),
             _ => false,
         };
         match (waits, gate) {
@@ -220,7 +222,12 @@ impl Broker {
 
     /// Writes down what a verb came to. Returns what must be committed before its outcome is told; `None` if it could not be
     /// written.
-    fn carry_transactions_out(&mut self, now: Time, index: i32, turn: Turn) -> Option<Gate> {
+    pub(super) fn carry_transactions_out(
+        &mut self,
+        now: Time,
+        index: i32,
+        turn: Turn,
+    ) -> Option<Gate> {
         if turn.took_spare {
             self.control.producer_ids.next();
         }
@@ -310,6 +317,11 @@ impl Broker {
             let Some(coordinator) = transactions.led.by_partition.get(&index) else {
                 continue;
             };
+            if !coordinator.shard.ids().is_empty() {
+                transactions
+                    .recovery
+                    .on_loaded(now, index, &self.node.image);
+            }
             if planted(Plant::ForgetsDecided) {
                 continue;
             }
@@ -335,6 +347,7 @@ impl Broker {
             self.send_markers(now);
         }
         self.complete_ended(now);
+        self.recover_epochs(now);
         self.transactions.led.plan_wakeup();
     }
 
@@ -409,7 +422,8 @@ impl Broker {
     pub(in crate::broker) fn transactions_wakeup(&self) -> Option<Time> {
         let wakeup = self.transactions.led.next_wakeup();
         let markers = self.transactions.markers.next_wakeup();
-        [wakeup, markers].into_iter().flatten().min()
+        let recovery = self.transactions.recovery.next_wakeup();
+        [wakeup, markers, recovery].into_iter().flatten().min()
     }
 
     fn tell_transaction_news(&mut self, now: Time, news: News) {

@@ -37,6 +37,7 @@ pub(super) fn begins() -> Init {
         timeout_ms: TIMEOUT_MS,
         was: None,
         two_phase_commit: false,
+        next_epoch_may_be_used: false,
     }
 }
 
@@ -254,8 +255,8 @@ fn what_makes_no_sense_is_refused() {
     let mut world = World::new();
     let init = |timeout_ms, two_phase_commit| Init {
         timeout_ms,
-        was: None,
         two_phase_commit,
+        ..begins()
     };
     for (id, init, refusal) in [
         ("", begins(), Refusal::InvalidId),

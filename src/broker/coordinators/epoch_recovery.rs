@@ -1,0 +1,197 @@
+//! Finds the producer epochs that a power loss took from `__transaction_state`.
+//!
+//! Each log loses its own unsynced end, so a partition may keep batches of an epoch that the coordinator has forgotten. If the
+//! coordinator gave that epoch out again, the partition would acknowledge the new producer's batches as duplicates. So a broker
+//! that did not stop cleanly asks the in-sync replicas of all partitions for their producers (DescribeProducers) when it first
+//! loads a transactional id, and moves every id past the epochs that they have seen. Where nothing was lost, nothing changes.
+//!
+//! InitProducerId waits for that. If a partition stays offline, a new producer gets a new producer id, which no partition can know.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::broker::Broker;
+use crate::broker::effect::PeerLane;
+use crate::broker::peers::Purpose;
+use crate::ids::{BrokerId, PartitionIndex, ProducerEpoch, ProducerId, Time};
+use crate::metadata::Image;
+use crate::txn::{Target, Turn};
+use crate::wire::Reader;
+use crate::wire::messages::describe_producers::{
+    DescribeProducersRequest, DescribeProducersResponse, TopicRequest,
+};
+
+const VERSION: i16 = 0;
+const MAX_PARTITIONS_PER_REQUEST: usize = 1_000;
+/// How often replicas are asked that have not reported yet.
+const RETRY_MS: i64 = 100;
+/// How long InitProducerId waits for partitions that are offline.
+const MAX_WAIT_MS: i64 = 2_000;
+
+/// What this broker knows of the epochs in all partitions.
+#[derive(Debug, Default)]
+pub(in crate::broker) struct EpochRecovery {
+    /// The last run did not stop cleanly, and no replica was asked yet.
+    is_needed: bool,
+    /// Partitions that are not fully known, each with the replicas that have reported.
+    pending: BTreeMap<Target, BTreeSet<BrokerId>>,
+    retry_at: Time,
+    wait_until: Time,
+    highest: BTreeMap<ProducerId, ProducerEpoch>,
+    /// Partitions of `__transaction_state` that were not compared with `highest` yet.
+    unchecked: BTreeSet<i32>,
+}
+
+/// Whether the next epoch of a transactional id is known to be unused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::broker) enum EpochSafety {
+    Safe,
+    /// Replicas are being asked.
+    Pending,
+    /// Some have not reported in time.
+    Unknown,
+}
+
+impl EpochRecovery {
+    pub fn new(may_have_lost_records: bool) -> EpochRecovery {
+        EpochRecovery {
+            is_needed: may_have_lost_records,
+            ..EpochRecovery::default()
+        }
+    }
+
+    pub fn safety(&self, now: Time) -> EpochSafety {
+        if self.pending.is_empty() {
+            EpochSafety::Safe
+        } else if now < self.wait_until {
+            EpochSafety::Pending
+        } else {
+            EpochSafety::Unknown
+        }
+    }
+
+    pub fn next_wakeup(&self) -> Option<Time> {
+        (!self.pending.is_empty()).then_some(self.retry_at)
+    }
+
+    /// A partition of `__transaction_state` was loaded, and has transactional ids.
+    pub fn on_loaded(&mut self, now: Time, index: i32, image: &Image) {
+        self.unchecked.insert(index);
+        if std::mem::take(&mut self.is_needed) {
+            let topics = image.topics_by_name();
+            let partitions = topics.flat_map(|topic| {
+                let indexes = (0..).zip(&topic.partitions);
+                indexes.map(|(index, _)| ((topic.name.clone(), index), BTreeSet::new()))
+            });
+            self.pending = partitions.collect();
+            self.wait_until = now.plus_ms(MAX_WAIT_MS);
+        }
+    }
+
+    /// Drops the partitions that are known or deleted, and returns what each broker has yet to report. The leader alone is
+    /// not enough: after a power loss any in-sync replica may be elected, and have more.
+    fn unreported(&mut self, image: &Image) -> BTreeMap<BrokerId, Vec<Target>> {
+        let mut by_broker: BTreeMap<BrokerId, Vec<Target>> = BTreeMap::new();
+        self.pending.retain(|target, reported| {
+            let topic = image.topic_named(&target.0);
+            let partition = topic.and_then(|topic| topic.partition(PartitionIndex(target.1)));
+            let Some(partition) = partition else {
+                return false;
+            };
+            let mut is_pending = partition.leader.is_none();
+            for broker in partition.isr.iter().filter(|id| !reported.contains(id)) {
+                is_pending = true;
+                let targets = by_broker.entry(*broker).or_default();
+                if targets.len() < MAX_PARTITIONS_PER_REQUEST {
+                    targets.push(target.clone());
+                }
+            }
+            is_pending
+        });
+        by_broker
+    }
+}
+
+fn request_of(targets: &[Target]) -> DescribeProducersRequest {
+    let topics = targets.chunk_by(|one, next| one.0 == next.0);
+    let topics = topics.map(|targets| TopicRequest {
+        name: targets[0].0.clone(),
+        partition_indexes: targets.iter().map(|(_, index)| *index).collect(),
+    });
+    DescribeProducersRequest {
+        topics: topics.collect(),
+    }
+}
+
+impl Broker {
+    /// Asks the replicas that are due, and writes down the epochs that were lost.
+    pub(super) fn recover_epochs(&mut self, now: Time) {
+        let recovery = &mut self.transactions.recovery;
+        if recovery.next_wakeup().is_some_and(|due| due <= now) {
+            recovery.retry_at = now.plus_ms(RETRY_MS);
+            self.waits.retry = true;
+            for (broker, targets) in recovery.unreported(&self.node.image) {
+                if self.node.peers.is_free(broker, PeerLane::Markers) {
+                    let (request, purpose) = (request_of(&targets), Purpose::DescribeProducers);
+                    self.node.ask(now, broker, VERSION, purpose, |writer| {
+                        request.encode(writer, VERSION)
+                    });
+                }
+            }
+        }
+        for index in std::mem::take(&mut self.transactions.recovery.unchecked) {
+            if !self.raise_epochs(now, index) {
+                self.transactions.recovery.unchecked.insert(index);
+            }
+        }
+    }
+
+    /// Returns whether nothing is left to do for this partition of `__transaction_state`.
+    fn raise_epochs(&mut self, now: Time, index: i32) -> bool {
+        let may_write = self.may_write(&self.transactions.led, index);
+        let transactions = &mut self.transactions;
+        let highest = &transactions.recovery.highest;
+        // One that is still loading is checked when it is loaded.
+        let Some(shard) = transactions.led.served_mut(index) else {
+            return true;
+        };
+        if highest.is_empty() || !may_write {
+            return highest.is_empty();
+        }
+        let mut turn = Turn::default();
+        let is_done = shard.raise_epochs(&mut turn, now, highest);
+        self.carry_transactions_out(now, index, turn);
+        is_done
+    }
+
+    /// A replica's response to DescribeProducers. A partition with an error is asked again.
+    pub(in crate::broker) fn on_producers_described(
+        &mut self,
+        now: Time,
+        from: BrokerId,
+        mut body: Reader,
+    ) {
+        let transactions = &mut self.transactions;
+        transactions.markers_due = true;
+        let recovery = &mut transactions.recovery;
+        let response = DescribeProducersResponse::decode(&mut body, VERSION).unwrap_or_default();
+        for topic in response.topics {
+            for partition in topic.partitions.iter().filter(|p| p.error_code == 0) {
+                let target = (topic.name.clone(), partition.partition_index);
+                if let Some(reported) = recovery.pending.get_mut(&target) {
+                    reported.insert(from);
+                    recovery.retry_at = now;
+                }
+                // No coordinator is behind epoch 0, which all producers without transactions have.
+                for producer in partition.active_producers.iter() {
+                    if let Ok(epoch @ 1..) = i16::try_from(producer.producer_epoch) {
+                        let epoch = ProducerEpoch(epoch);
+                        let highest = recovery.highest.entry(ProducerId(producer.producer_id));
+                        highest.and_modify(|e| *e = epoch.max(*e)).or_insert(epoch);
+                    }
+                }
+            }
+        }
+        let served = transactions.led.served();
+        recovery.unchecked.extend(served.map(|(index, _)| index));
+    }
+}
