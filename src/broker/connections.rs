@@ -160,7 +160,9 @@ impl Connections {
 
     /// Connections that have been silent since before `limit`.
     pub fn silent_since(&self, limit: Time) -> Vec<ConnectionId> {
-        let silent = self.open.iter().filter(|(_, c)| c.active < limit);
+        // Losing a connection to another broker would look like its death.
+        let is_silent = |c: &Connection| c.active < limit && !c.is_from_broker();
+        let silent = self.open.iter().filter(|(_, c)| is_silent(c));
         silent.map(|(id, _)| *id).collect()
     }
 
@@ -242,11 +244,14 @@ impl Connection {
         self.ending = Some(shown_reason(why));
     }
 
+    fn is_from_broker(&self) -> bool {
+        let named = self.client_id.starts_with(FORWARDED) || is_broker_name(&self.client_id);
+        named && self.software.is_empty()
+    }
+
     /// A client's, neither klar's own nor another broker's.
     fn is_foreign(&self) -> bool {
-        let named = self.client_id.starts_with(FORWARDED) || is_broker_name(&self.client_id);
-        let peer = named && self.software.is_empty();
-        !(self.facts.own || peer)
+        !(self.facts.own || self.is_from_broker())
     }
 
     /// What it calls itself.

@@ -1,12 +1,13 @@
 //! The control plane: the metadata quorum, its log and snapshots, the controller, and how this broker registers with it.
 //!
 //! [`Control`] owns it. Reading order: `quorum_log` (the quorum and the metadata log), `controller` (decide, write,
-//! apply), `telling` (the events that applied metadata makes), `registration` (heartbeats), `startup` (preferred leaders
-//! when a cluster starts), `forwarding` (requests that
-//! only the controller answers), `metadata_log`, `metadata_snapshots`, `snapshot_file` and `snapshots` (what is on disk).
+//! apply), `telling` (the events that applied metadata makes), `registration` and `fencing` (heartbeats), `startup`
+//! (preferred leaders when a cluster starts), `forwarding` (requests that only the controller answers),
+//! `metadata_log`, `metadata_snapshots`, `snapshot_file` and `snapshots` (what is on disk).
 
 pub(super) mod consequences;
 pub(super) mod controller;
+mod fencing;
 pub(super) mod forwarding;
 pub(super) mod metadata_log;
 pub(super) mod metadata_snapshots;

@@ -73,6 +73,18 @@ fn a_regular_expression_stands_for_the_topics_there_are() {
     assert!(world.group().kept.patterns.is_empty(), "nobody uses it");
 }
 
+/// Apache Kafka takes two steps (docs/differences.md).
+#[test]
+fn a_name_and_a_pattern_are_assigned_by_the_first_heartbeat() {
+    let mut world = World::new(1);
+    world.grow("orders-eu", 2);
+    let mut a = Consumer::matching("a", "orders-.*");
+    a.names = Some(vec!["t".to_owned()]);
+    world.beat(&mut a).unwrap();
+    a.obey();
+    assert_eq!(a.count(), 3);
+}
+
 #[test]
 fn what_is_no_regular_expression_is_refused_and_nobody_joins_with_it() {
     let mut world = World::new(1);
