@@ -16,12 +16,13 @@ use super::control::{CtlError, snapshot};
 use super::interrupt;
 use super::options::Options;
 use super::print::{print_json, print_line};
+use super::produce::word;
 use crate::access::Access;
 use crate::cluster::copying::{CopyEnd, CopyOrder, Copying};
 use crate::inspect::amounts::counted;
 use crate::inspect::{
-    CopyForecast, CopyGroups, CopyPlan, CopySlice, CopyState, CopyTopic, Failure, Field,
-    FieldChange, FieldRule, MAX_LAST_RECORDS, one_line,
+    Compression, CopyForecast, CopyGroups, CopyPlan, CopySlice, CopyState, CopyTopic, Failure,
+    Field, FieldChange, FieldRule, MAX_LAST_RECORDS, one_line,
 };
 
 /// Between two looks at the copy.
@@ -91,6 +92,9 @@ pub struct CopyArguments {
     /// Replicas of the created topics [default: as on the source, at least the target's default]
     #[arg(long, value_name = "N", value_parser = value_parser!(i16).range(1..))]
     replication_factor: Option<i16>,
+    /// The codec of the batches that are written: none, gzip, snappy, lz4 or zstd [default: lz4, and zstd for a record above max.message.bytes]
+    #[arg(long, value_name = "CODEC", value_parser = word::<Compression>)]
+    compression: Option<Compression>,
     /// Write at most N records a second
     #[arg(long, value_name = "N")]
     rate: Option<NonZeroU32>,
@@ -287,6 +291,7 @@ impl CopyArguments {
             data_dir,
             start_over: self.start_over,
             max_records_per_s: self.rate,
+            compression: self.compression,
         })
     }
 

@@ -197,7 +197,7 @@ pub fn produce_request(topic: &str, value: &[u8]) -> ProduceRequest {
     }
 }
 
-fn fetch_request(topic: &str, partition: i32, from: i64) -> FetchRequest {
+pub fn fetch_request(topic: &str, partition: i32, from: i64) -> FetchRequest {
     FetchRequest {
         replica_id: -1,
         max_wait_ms: 0,

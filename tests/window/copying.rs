@@ -10,7 +10,7 @@ use klar::app::App;
 use klar::app::state::{CopyLine, CopyStart, Dialog, OpenCluster, ThemeChoice, UiState};
 use klar::cluster::Cluster;
 use klar::ids::{Offset, PartitionIndex};
-use klar::inspect::{Command, CopyPlan, CopyTopic};
+use klar::inspect::{Command, Compression, CopyPlan, CopyTopic};
 use klar::source::copying::{CopyEnd, CopyOrder, Copying};
 use klar::source::live::LiveSource;
 
@@ -124,6 +124,7 @@ impl Desk {
             data_dir: self.dir.path().into(),
             start_over: false,
             max_records_per_s: NonZeroU32::new(1),
+            compression: None,
         };
         let copying = Copying::plan(order.clone(), || {});
         self.state().copies.begin(CopyLine {
@@ -160,6 +161,7 @@ fn a_move_to_production_needs_the_unlock_and_the_name() {
     desk.click("More");
     desk.click("Move to another cluster");
     desk.click("Choose all");
+    desk.click("gzip");
     desk.pictures("copy-move");
     desk.click("Show the plan");
     desk.sees("new topic, 1 partition, 1 replica; up to 3 records");
@@ -175,6 +177,8 @@ fn a_move_to_production_needs_the_unlock_and_the_name() {
     desk.click("Start the copy");
     desk.sees("Copied 3 records and 1 group offset. Count and digest match in 4 of 4");
     desk.pictures("copy-done");
+    let order = &desk.state().copies.lines[0].order;
+    assert_eq!(order.compression, Some(Compression::Gzip));
     desk.assert_moved();
 }
 
@@ -233,4 +237,21 @@ fn a_copy_stops_on_cancel_or_lock_and_resumes_from_its_line_or_its_journal() {
     desk.click("Start the copy");
     desk.sees("Copied 120 records.");
     desk.assert_moved();
+}
+
+#[test]
+fn only_a_copy_between_remote_clusters_keeps_its_journal_outside_a_temporary_cluster() {
+    for is_own in [true, false] {
+        let (mut desk, lasting) = (Desk::new(1), tempfile::tempdir().unwrap());
+        desk.state().copies.remote_journal_dir = Some(lasting.path().into());
+        desk.state().clusters[0].own = is_own;
+        desk.sees("payments");
+        desk.state().dialog = Some(Dialog::Copy(CopyStart::Move(Some("orders".into()))));
+        desk.click("Show the plan");
+        desk.sees("up to 1 record");
+        desk.click("Start the copy");
+        desk.sees("Copied 1 record.");
+        assert_eq!(desk.dir.path().join("copies").exists(), is_own);
+        assert_eq!(lasting.path().join("copies").exists(), !is_own);
+    }
 }

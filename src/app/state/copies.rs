@@ -14,8 +14,10 @@ pub const MAX_COPIES: usize = 3;
 
 #[derive(Debug, Clone, Default)]
 pub struct Copies {
-    /// Where journals are kept; without it nothing can be copied.
+    /// The data directory of klar's own cluster. Journals are kept there; without it nothing can be copied.
     pub data_dir: Option<PathBuf>,
+    /// Takes the journals of copies between two remote clusters, which must outlive a temporary `data_dir`.
+    pub remote_journal_dir: Option<PathBuf>,
     pub lines: Vec<CopyLine>,
     /// When each cluster locks again, in its time and in ours. A minimised window draws no frame, so the copies get these.
     unlocks: BTreeMap<String, (Time, Instant)>,
@@ -53,6 +55,14 @@ impl CopyLine {
 }
 
 impl Copies {
+    /// Where a copy keeps its journal.
+    pub fn journal_dir(&self, uses_own_cluster: bool) -> Option<PathBuf> {
+        let lasting = self.remote_journal_dir.clone();
+        lasting
+            .filter(|_| !uses_own_cluster)
+            .or_else(|| self.data_dir.clone())
+    }
+
     pub fn has_room(&self) -> bool {
         self.lines.iter().filter(|line| line.is_running()).count() < MAX_COPIES
     }

@@ -434,6 +434,15 @@ impl Consumer {
                     aborted: listed.into(),
                 }));
             }
+            Err(BatchError::Magic(format @ (0 | 1))) => {
+                let (topic, partition) = &place;
+                let why = format!(
+                    "{topic}-{partition} has records in format {format} (Kafka 0.10 or older) at or after offset \
+                     {from}, and klar reads only format 2"
+                );
+                let code = ErrorCode::UnsupportedForMessageFormat.code();
+                self.fail(place, None, CallError::broker(code, Some(why)));
+            }
             Err(error) => self.fail(place, None, CallError::Malformed(error.to_string())),
         }
     }

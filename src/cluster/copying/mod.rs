@@ -11,6 +11,7 @@ mod digest;
 mod groups;
 mod journal;
 mod planning;
+mod refusals;
 mod running;
 mod session;
 mod settings;
@@ -29,7 +30,7 @@ use tokio::sync::watch;
 pub use self::journal::unfinished_copies;
 use self::session::Session;
 use crate::access::Access;
-use crate::inspect::{CopyPlan, CopyReport, CopyState, Failure};
+use crate::inspect::{Compression, CopyPlan, CopyReport, CopyState, Failure};
 
 /// Between two looks at the deadline.
 const DEADLINE_LOOK: Duration = Duration::from_millis(50);
@@ -53,6 +54,8 @@ pub struct CopyOrder {
     /// Plan afresh although an unfinished copy has the same plan.
     pub start_over: bool,
     pub max_records_per_s: Option<NonZeroU32>,
+    /// `None` is LZ4, and Zstandard for a record that the target takes only when it is compressed.
+    pub compression: Option<Compression>,
 }
 
 /// A copy under way. Dropping the last clone cancels it.

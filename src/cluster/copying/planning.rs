@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use ring::rand::{SecureRandom as _, SystemRandom};
 
 use super::journal::{Journal, JournalFile, Lane, Topic, journals};
-use super::{Job, failure, groups, settings, slicing};
+use super::{Job, failure, groups, refusals, settings, slicing};
 use crate::cluster::transfers::reading::length;
 use crate::ids::{ProducerEpoch, ProducerId};
 use crate::inspect::amounts::{count, counted};
@@ -152,7 +152,18 @@ async fn plan_topic(
         partitions: source.partitions.len() as u64,
         ..TopicForecast::default()
     };
-    let spans = slicing::choose(job, &source, &mut forecast).await?;
+    let readable = async {
+        let spans = slicing::choose(job, &source, &mut forecast).await?;
+        refusals::read_ends(job, &forecast.topic.from, &spans).await?;
+        Ok::<_, Failure>(spans)
+    };
+    let spans = match readable.await {
+        Ok(spans) => spans,
+        Err(failure) => {
+            obstacles.push(refusals::old_format_obstacle(failure)?);
+            return Ok(None);
+        }
+    };
     let mut topic = Topic {
         forecast,
         source_id: source.topic_id,
@@ -169,6 +180,9 @@ async fn plan_topic(
         Some(target) => settings::of_existing(job, &mut topic, target, obstacles).await?,
         None => settings::of_new(job, &mut topic, &source, obstacles).await?,
     };
+    if settings::is_compacted(&in_force) {
+        refusals::check_compacted(job, &mut topic, obstacles).await?;
+    }
     settings::warn_of_retention(job, &mut topic, &in_force).await?;
     Ok(Some(topic))
 }

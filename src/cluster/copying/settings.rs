@@ -47,7 +47,7 @@ fn replicas(topic: &MetadataResponseTopic) -> i16 {
 }
 
 /// Whether the rules make keys equal or null, or values null: compaction would then remove or refuse records.
-fn breaks_compaction(plan: &CopyPlan) -> bool {
+pub fn breaks_compaction(plan: &CopyPlan) -> bool {
     plan.rules.iter().any(|rule| match &rule.field {
         Field::Key(_) => rule.change != FieldChange::Pseudonym,
         Field::Value(path) => path.is_empty() && rule.change == FieldChange::Drop,
@@ -93,11 +93,6 @@ pub async fn of_existing(
     {
         obstacles.push(format!(
             "{place} would overwrite the timestamps. Set its {TIMESTAMP_TYPE} to CreateTime."
-        ));
-    }
-    if is_compacted(&in_force) && breaks_compaction(plan) {
-        obstacles.push(format!(
-            "{place} is compacted, and the rules remove keys or values. Choose another name."
         ));
     }
     if !plan.settings.is_empty() || plan.replication_factor.is_some() {

@@ -150,7 +150,7 @@ async fn keep_newest(
     Ok(newest.len() as u64)
 }
 
-fn split_off_ends(spans: &mut Spans, width: u64) -> Spans {
+pub fn split_off_ends(spans: &mut Spans, width: u64) -> Spans {
     let mut ends = Spans::new();
     for (partition, (from, end)) in spans {
         let cut = Offset(end.0 - width as i64).max(*from);

@@ -20,7 +20,9 @@ use crate::cluster::transfers::reading::{Spans, length};
 use crate::cluster::way::Driver;
 use crate::formats::{FieldRules, FileRecord};
 use crate::ids::{Offset, PartitionIndex, ProducerId};
-use crate::inspect::{Acks, CopyProgress, CopyState, Failure, Isolation, ProducerSettings};
+use crate::inspect::{
+    Acks, Compression, CopyProgress, CopyState, Failure, Isolation, ProducerSettings,
+};
 use crate::wire::records::BatchHeader;
 
 /// Records of one round, bytes before compression. A larger record is a round by itself.
@@ -43,11 +45,13 @@ pub async fn write_topic(
     let pending = topic.spans(|lane| Some((lane.done.next, lane.pending?.next)));
     let driver = job.target.driver();
     let settings = ProducerSettings {
+        compression: job.order.compression.unwrap_or(Compression::Lz4),
         acks: Acks::All,
         idempotence: true,
         ..ProducerSettings::default()
     };
     let config = ProducerConfig::new(driver.links(CLIENT_ID), &settings);
+    let config = config.expect("acks=all allows idempotence");
     let mut writer = Writer {
         job,
         rules: FieldRules::new(&journal.plan.rules, &journal.secret),
@@ -55,7 +59,8 @@ pub async fn write_topic(
         file,
         index,
         driver,
-        producer: Producer::new(config.expect("acks=all allows idempotence")),
+        codec: config.codec,
+        producer: Producer::new(config),
         max_message_bytes: limit.unwrap_or(BATCH_BYTES),
         records_per_s: None,
         not_before: Instant::now(),
@@ -122,6 +127,7 @@ struct Writer<'a> {
     rules: FieldRules,
     driver: Driver,
     producer: Producer,
+    codec: Codec,
     max_message_bytes: usize,
     records_per_s: Option<u32>,
     /// When the rate limit allows the next round.
@@ -242,16 +248,18 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// Leaves room for the header, and for what LZ4 adds to bytes that it cannot compress.
+    /// Leaves room for the header, and for what a codec adds to bytes that it cannot compress. It is the same for every
+    /// codec, because a resumed copy must cut its pending batches as before.
     fn batch_bytes(&self) -> usize {
         (self.max_message_bytes.min(BATCH_BYTES) / 100 * 99).saturating_sub(2 * BatchHeader::BYTES)
     }
 
-    /// A record above the limit fitted on the source only because it was compressed, so it gets the strongest codec.
+    /// A record above the limit fitted on the source only because it was compressed, so by default it gets the strongest codec.
     fn codec(&self, batch: &Batch) -> Codec {
         match batch.bytes {
-            bytes if bytes <= self.batch_bytes() => Codec::Lz4,
+            bytes if bytes <= self.batch_bytes() => self.codec,
             bytes if bytes + BatchHeader::BYTES <= self.max_message_bytes => Codec::None,
+            _ if self.job.order.compression.is_some() => self.codec,
             _ => Codec::Zstd,
         }
     }

@@ -171,6 +171,7 @@ fn changed_options_resume_the_copy_or_are_refused() {
         "An unfinished copy with other options",
     );
     order.plan.skip_unreadable = true;
+    order.compression = Some(klar::inspect::Compression::Gzip);
     complete(&order);
     pair.assert_equal();
 }

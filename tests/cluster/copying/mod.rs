@@ -1,6 +1,8 @@
 //! Copies between two clusters: what arrives, what the plan says, and what interruptions leave.
 
+mod compression;
 mod interrupted;
+mod refusals;
 mod slices;
 
 use std::net::SocketAddr;
@@ -67,6 +69,7 @@ impl Pair {
             data_dir: self.dir.path().into(),
             start_over: false,
             max_records_per_s: None,
+            compression: None,
         }
     }
 

@@ -1,7 +1,7 @@
 //! Clusters that klar does not run: a mock of any size on virtual time, and klar's own brokers seen from outside.
 
 mod budget;
-mod mock;
+pub mod mock;
 mod outside;
 mod stage;
 mod troubles;

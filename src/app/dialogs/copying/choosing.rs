@@ -3,17 +3,23 @@
 use egui::{ScrollArea, TextWrapMode, Ui};
 
 use crate::app::forms::copying::{Arrival, MAX_RULES, MoveForm, RuleKind, RuleRow, SliceForm};
+use crate::app::forms::produce::COMPRESSIONS;
 use crate::app::scene::Scene;
 use crate::app::state::ClusterWish;
 use crate::app::theme::{size, space};
 use crate::app::{format, widgets};
-use crate::inspect::one_line;
+use crate::inspect::{Compression, one_line};
 
 /// Heights of the lists of topics and rules, points.
 const TOPICS_HEIGHT: f32 = 160.0;
 const RULES_HEIGHT: f32 = 104.0;
 
-pub fn moving(ui: &mut Ui, scene: &mut Scene<'_>, form: &mut MoveForm) {
+pub fn moving(
+    ui: &mut Ui,
+    scene: &mut Scene<'_>,
+    form: &mut MoveForm,
+    codec: &mut Option<Compression>,
+) {
     ui.add_space(space::XS);
     widgets::facts(ui, |facts| {
         facts.field("To", |ui| target(ui, scene, &mut form.target));
@@ -25,6 +31,7 @@ pub fn moving(ui: &mut Ui, scene: &mut Scene<'_>, form: &mut MoveForm) {
             });
         });
         facts.field("On the target", |ui| arrival(ui, &mut form.arrival));
+        facts.field("Compression", |ui| compression(ui, codec));
     });
 }
 
@@ -90,7 +97,15 @@ fn arrival(ui: &mut Ui, arrival: &mut Arrival) {
     });
 }
 
-pub fn slice(ui: &mut Ui, form: &mut SliceForm) {
+fn compression(ui: &mut Ui, chosen: &mut Option<Compression>) {
+    let codecs = COMPRESSIONS
+        .iter()
+        .map(|(codec, name)| (Some(*codec), *name));
+    let choices: Vec<_> = [(None, "automatic")].into_iter().chain(codecs).collect();
+    widgets::choices(ui, chosen, &choices);
+}
+
+pub fn slice(ui: &mut Ui, form: &mut SliceForm, codec: &mut Option<Compression>) {
     ui.add_space(space::XS);
     widgets::facts(ui, |facts| {
         for (label, text, name, help) in [
@@ -133,6 +148,7 @@ pub fn slice(ui: &mut Ui, form: &mut SliceForm) {
             });
         }
         facts.field("On arrival", |ui| arrival(ui, &mut form.arrival));
+        facts.field("Compression", |ui| compression(ui, codec));
         facts.field("Personal data", |ui| _ = ui.vertical(|ui| rules(ui, form)));
     });
 }

@@ -5,6 +5,8 @@
 mod choosing;
 mod plan;
 
+use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use egui::{Color32, Label, RichText, ScrollArea, Ui};
@@ -17,7 +19,7 @@ use crate::app::scene::Scene;
 use crate::app::state::{CopyLine, CopyStart, OpenCluster};
 use crate::app::theme::{Theme, space};
 use crate::app::widgets;
-use crate::inspect::{CopyPlan, Failure, UnfinishedCopy, one_line};
+use crate::inspect::{Compression, CopyPlan, Failure, UnfinishedCopy, one_line};
 use crate::source::copying::{CopyEnd, CopyOrder, Copying, unfinished_copies};
 
 /// Progress is drawn at most this often.
@@ -29,6 +31,8 @@ const UNFINISHED_HEIGHT: f32 = 100.0;
 pub struct CopyDialogs {
     moving: MoveForm,
     slice: SliceForm,
+    /// Chosen in either form. It is not part of a plan, so it also applies to a copy that is resumed.
+    compression: Option<Compression>,
     planned: Option<Planned>,
     listing: Option<Ask<Vec<UnfinishedCopy>>>,
     unfinished: Vec<UnfinishedCopy>,
@@ -43,9 +47,10 @@ impl CopyDialogs {
 
     /// Call when the dialog opens. The slice form keeps its rules while the topic stays the same.
     pub fn begin(&mut self, scene: &mut Scene<'_>, start: &CopyStart) {
-        let dir = scene.state.copies.data_dir.clone();
-        self.listing =
-            dir.and_then(|dir| Ask::begin(scene.ctx, move || unfinished_copies(&dir)).ok());
+        let dirs = [true, false].map(|uses_own| scene.state.copies.journal_dir(uses_own));
+        let dirs: BTreeSet<PathBuf> = dirs.into_iter().flatten().collect();
+        let list = move || dirs.iter().flat_map(|dir| unfinished_copies(dir)).collect();
+        self.listing = Ask::begin(scene.ctx, list).ok();
         match start {
             CopyStart::Move(topic) => self.moving = MoveForm::of(topic.as_deref()),
             CopyStart::Slice(topic) if self.slice.topic.from == *topic => {}
@@ -61,6 +66,7 @@ impl CopyDialogs {
                 if let Some(line) = scene.state.copies.lines.get(*index) {
                     // The clusters' settings may have been corrected since.
                     let old = &line.order;
+                    self.compression = old.compression;
                     let order = order_between(scene, [&old.from.name, &old.to.name], &old.plan);
                     match order {
                         Ok(order) => self.plan(scene, order, false),
@@ -94,7 +100,7 @@ impl CopyDialogs {
         let (plan, target) = match start {
             CopyStart::Move(_) => {
                 widgets::title(ui, MOVE);
-                choosing::moving(ui, scene, &mut self.moving);
+                choosing::moving(ui, scene, &mut self.moving, &mut self.compression);
                 (
                     self.moving.plan(),
                     name_of(scene, |one| one.name == self.moving.target),
@@ -102,7 +108,7 @@ impl CopyDialogs {
             }
             CopyStart::Slice(topic) => {
                 widgets::title(ui, &format!("Bring a slice of {} here", one_line(topic)));
-                choosing::slice(ui, &mut self.slice);
+                choosing::slice(ui, &mut self.slice, &mut self.compression);
                 (
                     self.slice.plan(scene.now.as_ms()),
                     name_of(scene, |one| one.own),
@@ -175,6 +181,7 @@ impl CopyDialogs {
 
     fn plan(&mut self, scene: &Scene<'_>, mut order: CopyOrder, start_over: bool) {
         order.start_over = start_over;
+        order.compression = self.compression;
         let ctx = scene.ctx.clone();
         let copying = Copying::plan(order.clone(), move || ctx.request_repaint_after(REPAINT));
         self.planned = Some(Planned {
@@ -206,20 +213,22 @@ fn order_between(
             .clone()
             .find(|one| one.name == name)
             .or_else(|| open.find(listens));
-        let end = cluster.map(|one| CopyEnd {
-            name: one.name.clone(),
-            access: one.access.clone(),
-        });
-        end.ok_or_else(|| format!("Open {name} first."))
+        cluster.ok_or_else(|| format!("Open {name} first."))
     });
-    let data_dir = scene.state.copies.data_dir.clone();
+    let (from, to) = (from?, to?);
+    let end = |cluster: &OpenCluster| CopyEnd {
+        name: cluster.name.clone(),
+        access: cluster.access.clone(),
+    };
+    let data_dir = scene.state.copies.journal_dir(from.own || to.own);
     Ok(CopyOrder {
-        from: from?,
-        to: to?,
+        from: end(from),
+        to: end(to),
         plan: plan.clone(),
         data_dir: data_dir.ok_or("This window has no data directory.")?,
         start_over: false,
         max_records_per_s: None,
+        compression: None,
     })
 }
 

@@ -1,0 +1,68 @@
+//! `--compression`: the codec of the batches that the target stores.
+
+use std::collections::BTreeSet;
+
+use klar::inspect::Compression;
+use klar::wire::messages::fetch::FetchResponse;
+use klar::wire::records::batches;
+
+use super::*;
+use crate::client::fetch_request;
+
+/// The codecs of the batches in partition 0 of a topic on the target.
+fn codecs(pair: &Pair, topic: &str) -> BTreeSet<String> {
+    let request = fetch_request(topic, 0, 0);
+    let mut client = Client::connect(pair.target.bootstrap()).unwrap();
+    let answer = client.ask(ApiKey::Fetch, 12, |w| request.encode(w, 12).unwrap());
+    let answer = FetchResponse::decode(&mut answer.unwrap(), 12).unwrap();
+    let bytes = answer.responses[0].partitions[0]
+        .records
+        .clone()
+        .unwrap()
+        .joined();
+    let codecs = batches(&bytes).map(|batch| batch.unwrap().header().codec().unwrap());
+    codecs.map(|codec| codec.to_string()).collect()
+}
+
+#[test]
+fn the_command_writes_batches_in_the_chosen_codec() {
+    let pair = Pair::new(1, &[]);
+    pair.write(0, numbered(0..50));
+    let copy = |name: &str, more: &[&str]| {
+        let mut copy = command();
+        copy.args(["copy", &format!("orders={name}"), "--yes"])
+            .args(more);
+        copy.args([
+            "--from",
+            pair.source.bootstrap(),
+            "--to",
+            pair.target.bootstrap(),
+        ]);
+        copy.arg("--data-dir")
+            .arg(pair.dir.path())
+            .output()
+            .unwrap()
+    };
+    assert!(copy("default", &[]).status.success());
+    assert_eq!(codecs(&pair, "default"), ["lz4".to_owned()].into());
+    for codec in ["none", "gzip", "snappy", "lz4", "zstd"] {
+        assert!(copy(codec, &["--compression", codec]).status.success());
+        assert_eq!(codecs(&pair, codec), [codec.to_owned()].into());
+        assert_eq!(values(&pair.target, codec), values(&pair.source, "orders"));
+    }
+    let refused = copy("rar", &["--compression", "rar"]);
+    assert_eq!(refused.status.code(), Some(2));
+    assert_says(&String::from_utf8_lossy(&refused.stderr), "snappy");
+}
+
+#[test]
+fn a_record_above_the_limit_gets_zstd_only_if_no_codec_is_chosen() {
+    let pair = Pair::new(1, &[("max.message.bytes", "2000")]);
+    pair.write(0, [(0, "long".into(), "x".repeat(20_000))]);
+    for (compression, codec) in [(None, "zstd"), (Some(Compression::Gzip), "gzip")] {
+        let mut order = pair.order(|plan| plan.topics[0].to = codec.into());
+        order.compression = compression;
+        complete(&order);
+        assert_eq!(codecs(&pair, codec), [codec.to_owned()].into());
+    }
+}
