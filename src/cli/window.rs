@@ -132,6 +132,7 @@ fn show_another(options: &Options, profile: Profile) -> Result<ExitCode, String>
         return Err(format!("{why}, and --connect and --config need a window."));
     }
     window.connect = Some((other, access));
+    window.remote_journal_dir = options.directory().ok().filter(|_| !options.ephemeral);
     let cluster = start_aside(options)?;
     let shown = show(&cluster, options, window);
     cluster.link.stop("the window was closed");
@@ -140,18 +141,14 @@ fn show_another(options: &Options, profile: Profile) -> Result<ExitCode, String>
 }
 
 /// Starts klar's own cluster where it is in nobody's way. It takes any free ports, because 9092 may belong to a Kafka that
-/// is restarting, and a temporary directory if another klar has the usual one.
+/// is restarting. Unless `--data-dir` names a directory it is temporary, so that another klar can start on the default one.
 fn start_aside(options: &Options) -> Result<Cluster, String> {
     let mut options = options.clone();
-    match serve::start_on(&options, true, PortChoice::Temporary) {
-        Err(why) if options.data_dir.is_none() && !options.ephemeral => {
-            options.ephemeral = true;
-            let cluster = serve::start_on(&options, true, PortChoice::Temporary)?;
-            tracing::info!("this window's own cluster is temporary: {why}");
-            Ok(cluster)
-        }
-        started => started,
+    if options.data_dir.is_none() && !options.ephemeral {
+        options.ephemeral = true;
+        tracing::info!("this window's own cluster is temporary; --data-dir keeps it");
     }
+    serve::start_on(&options, true, PortChoice::Temporary)
 }
 
 /// Returns when the window is closed.

@@ -37,13 +37,14 @@ fn a_mistake_ends_klar_before_anything_starts() {
 }
 
 #[test]
-fn klars_own_cluster_gives_way_to_another_klar_and_keeps_its_usual_ports() {
+fn klars_own_cluster_leaves_the_default_directory_to_another_klar() {
     let home = tempfile::tempdir().unwrap();
     let dir = home.path().join("klar");
     let connect = ["--connect", &Mock::default().start(), "--brokers", "1"];
     let said = fails(home.path(), &connect);
     assert!(said.contains("klar: the window"), "{said}");
-    assert!(dir.join("meta").exists() && !dir.join("ports").exists());
+    assert!(said.contains("own cluster is temporary"), "{said}");
+    assert!(!dir.exists());
 
     let config = ClusterConfig {
         data_dir: Some(dir.clone()),
@@ -56,4 +57,22 @@ fn klars_own_cluster_gives_way_to_another_klar_and_keeps_its_usual_ports() {
     assert!(said.contains("own cluster is temporary"), "{said}");
     assert!(said.contains("klar: the window"), "{said}");
     assert_eq!(fs::read(dir.join("ports")).unwrap(), ports);
+}
+
+#[test]
+fn klars_own_cluster_is_kept_in_a_named_directory_without_its_ports() {
+    let home = tempfile::tempdir().unwrap();
+    let address = Mock::default().start();
+    let connect = [
+        "--connect",
+        &address,
+        "--brokers",
+        "1",
+        "--data-dir",
+        "kept",
+    ];
+    let said = fails(home.path(), &connect);
+    assert!(said.contains("klar: the window"), "{said}");
+    let dir = home.path().join("kept");
+    assert!(dir.join("meta").exists() && !dir.join("ports").exists());
 }

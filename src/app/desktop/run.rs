@@ -22,8 +22,10 @@ pub const SYSTEM_PACKAGES: &str = "libx11-6 libxcursor1 libxi6 libx11-xcb1 libxk
 pub struct WindowOptions {
     /// File the window's choices are remembered in; `None` remembers nothing.
     pub settings: Option<PathBuf>,
-    /// Where copies between clusters keep their journals.
+    /// The data directory of klar's own cluster.
     pub data_dir: Option<PathBuf>,
+    /// Where copies between two remote clusters keep their journals, if not in `data_dir`.
+    pub remote_journal_dir: Option<PathBuf>,
     /// A command that was sent before; the window says how it ends.
     pub awaited: Option<CommandId>,
     /// The lesson to begin with, by its place.
@@ -113,6 +115,7 @@ fn open(source: Box<dyn Source>, options: WindowOptions) -> eframe::Result {
     let saved = Saved::beside(options.settings.as_deref());
     let mut app = App::new(source, options.settings);
     app.state_mut().copies.data_dir = options.data_dir;
+    app.state_mut().copies.remote_journal_dir = options.remote_journal_dir;
     match (options.awaited, options.recording) {
         (_, Some(recording)) => app.replay(recording),
         // It puts something into the cluster.
