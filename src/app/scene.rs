@@ -14,7 +14,7 @@ use super::state::notices::{Notices, Say};
 use crate::ids::Time;
 use crate::inspect::{
     ClusterSnapshot, Command, CommandId, ConnectionSnapshot, ConsumerSnapshot, Focus,
-    ProducerSnapshot, Sight, TopicSnapshot,
+    ProducerSnapshot, Sight, TopicSnapshot, shell_word,
 };
 use crate::source::Abilities;
 use crate::source::recording::Recording;
@@ -153,6 +153,22 @@ impl Scene<'_> {
     pub fn copy(&mut self, text: String, confirmation: &str) {
         self.ctx.copy_text(text);
         self.notices.confirm(self.wall, confirmation);
+    }
+
+    /// The words that begin a `klar ctl` command for klar's own cluster in this window.
+    pub fn ctl_command(&self) -> String {
+        match &self.state.copies.data_dir {
+            Some(dir) => format!("klar ctl --data-dir {}", shell_word(&dir.to_string_lossy())),
+            None => "klar ctl".to_owned(),
+        }
+    }
+
+    /// A message of the cluster, with this window's data directory in the commands that it suggests.
+    pub fn with_data_dir(&self, message: &str) -> String {
+        if self.is_remote() {
+            return message.to_owned();
+        }
+        message.replace("`klar ctl ", &format!("`{} ", self.ctl_command()))
     }
 
     /// A topic of the picture by its name.

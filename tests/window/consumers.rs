@@ -5,7 +5,7 @@ use std::sync::Arc;
 use egui::Key;
 use egui_kittest::kittest::Queryable;
 use klar::app::forms::consume::Page;
-use klar::app::state::{Selection, ViewKey};
+use klar::app::state::{FormPanel, Selection, ViewKey};
 use klar::ids::*;
 use klar::inspect::*;
 
@@ -125,7 +125,7 @@ pub fn running() -> Fixture {
 
 fn panel(fixture: &Fixture) -> Window {
     open(fixture, SIZES[0], true, |state| {
-        state.consuming = true;
+        state.form_panel = Some(FormPanel::Consume);
         state.consume.page = Page::Running;
     })
 }
@@ -133,7 +133,7 @@ fn panel(fixture: &Fixture) -> Window {
 fn open_running(window: &mut Window) {
     let state = window.state_mut().state_mut();
     state.open_group("billing");
-    state.consuming = true;
+    state.form_panel = Some(FormPanel::Consume);
     state.consume.page = Page::Running;
 }
 
@@ -217,7 +217,7 @@ fn members_are_started_from_the_keyboard() {
     window.key_press(Key::Escape);
     window.run();
     let state = window.state_mut().state_mut();
-    assert!(!state.consuming);
+    assert_eq!(state.form_panel, None);
     assert_eq!(state.consume.group, "billing", "what is typed is kept");
 }
 
@@ -281,7 +281,7 @@ fn a_consumer_can_be_removed_without_scrolling() {
     let fixture = running();
     for size in SIZES {
         let mut window = open(&fixture, size, true, |state| {
-            state.consuming = true;
+            state.form_panel = Some(FormPanel::Consume);
             state.consume.page = Page::Running;
         });
         assert!(is_in_sight(&window, "Remove"), "panel, {size:?}");
@@ -350,7 +350,7 @@ fn a_member_of_klars_own_is_marked_and_can_be_crashed_where_it_is() {
     window.get_by_label("Add a member").click();
     window.run();
     let state = window.state_mut().state_mut();
-    assert!(state.consuming);
+    assert_eq!(state.form_panel, Some(FormPanel::Consume));
     assert_eq!(
         (state.consume.group.as_str(), state.consume.topics.as_str()),
         ("billing", "orders")

@@ -8,7 +8,7 @@ use egui::{Color32, Key, Modifiers, Rect, Shape, pos2};
 use egui_kittest::kittest::{NodeT as _, Queryable};
 use klar::app::forms::consume::Page;
 use klar::app::query::keys::RecordKey;
-use klar::app::state::{Selection, TopicChoices, TopicTab, ViewKey};
+use klar::app::state::{FormPanel, Selection, TopicChoices, TopicTab, ViewKey};
 use klar::app::theme::{Theme, size};
 use klar::ids::*;
 use klar::inspect::*;
@@ -193,7 +193,7 @@ fn a_key_is_followed_through_every_view_until_escape() {
 fn a_key_is_followed_among_the_records_a_consumer_read_last() {
     let mut window = open(&consumers::running(), SIZES[0], true, |state| {
         state.go_to(ViewKey::Groups);
-        state.consuming = true;
+        state.form_panel = Some(FormPanel::Consume);
         state.consume.page = Page::Running;
     });
     let panel = Rect::everything_right_of(SIZES[0].x - size::INSPECTOR);

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use clap::{Arg, ArgAction, Command};
-use klar::app::actions::{Action, TABLE, VIEW_KEYS};
+use klar::app::actions::{Action, KeyEffect, TABLE, VIEW_KEYS};
 use klar::app::views;
 use klar::wire::apis::api;
 use regex::Regex;
@@ -72,7 +72,7 @@ fn the_manual_has_every_key() {
 
 fn key_row(action: &Action, place: &str) -> String {
     let key = match action.keys {
-        Some(keys) if keys.on_view => format!("{} •", code(&keys.label(false))),
+        Some(keys) if keys.effect == KeyEffect::Breaks => format!("{} •", code(&keys.label(false))),
         Some(keys) => code(&keys.label(false)),
         None => "palette".to_owned(),
     };

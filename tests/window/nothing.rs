@@ -6,7 +6,7 @@ use egui::Key;
 use egui_kittest::kittest::Queryable;
 use klar::app::forms::consume::Page;
 use klar::app::forms::reset::How;
-use klar::app::state::{BrowseStart, TopicChoices, TopicTab, ViewKey};
+use klar::app::state::{BrowseStart, FormPanel, TopicChoices, TopicTab, ViewKey};
 use klar::ids::*;
 use klar::inspect::*;
 
@@ -149,7 +149,7 @@ fn idle(change: impl Fn(&mut ConsumerSnapshot) + 'static) -> Fixture {
 
 fn running(fixture: &Fixture) -> Window {
     open(fixture, SIZES[0], true, |state| {
-        state.consuming = true;
+        state.form_panel = Some(FormPanel::Consume);
         state.consume.page = Page::Running;
     })
 }
@@ -161,7 +161,7 @@ fn a_consumer_that_reads_nothing_says_why() {
     window.get_by_label("Read from the start").click();
     window.run();
     let state = window.state_mut().state_mut();
-    assert!(state.resetting);
+    assert_eq!(state.form_panel, Some(FormPanel::Reset));
     assert_eq!(
         (state.reset.group.as_str(), state.reset.how),
         ("billing", How::Earliest)
@@ -214,7 +214,10 @@ fn a_group_that_has_read_everything_says_so() {
     );
     window.get_by_label("Read from the start").click();
     window.run();
-    assert!(window.state_mut().state_mut().resetting);
+    assert_eq!(
+        window.state_mut().state_mut().form_panel,
+        Some(FormPanel::Reset)
+    );
 }
 
 #[test]
@@ -226,7 +229,7 @@ fn reasons_in_every_theme_and_size() {
     pictures("nothing-consumer", &idle(|_| {}), |window| {
         let state = window.state_mut().state_mut();
         state.open_group("billing");
-        state.consuming = true;
+        state.form_panel = Some(FormPanel::Consume);
         state.consume.page = Page::Running;
     });
 }

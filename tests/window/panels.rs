@@ -428,7 +428,7 @@ fn selecting_something_shows_it_in_place_of_the_produce_panel() {
     click_at(&mut window, canvas.min + egui::vec2(400.0, 90.0));
     let state = window.state_mut().state_mut();
     assert!(matches!(state.selection, Selection::Record(..)));
-    assert!(!state.producing);
+    assert_eq!(state.form_panel, None);
     assert_eq!(state.produce.value.text, "typed");
     assert!(window.query_by_label("Send record").is_none());
 }
@@ -564,5 +564,5 @@ fn a_record_of_which_only_the_beginning_is_at_hand_is_not_produced_again() {
     }
     window.get_by_label("Produce again").click();
     window.run();
-    assert!(!window.state_mut().state_mut().producing);
+    assert_eq!(window.state_mut().state_mut().form_panel, None);
 }

@@ -244,7 +244,7 @@ fn nothing_is_asked_of_the_cluster_while_the_past_is_shown() {
             window.key_press_modifiers(modifiers, keys.key);
             window.step();
             let state = window.state_mut().state_mut();
-            assert!(!state.producing && !state.consuming && !state.resetting);
+            assert_eq!(state.form_panel, None);
         }
     }
     assert_eq!(fixture.commands(), []);

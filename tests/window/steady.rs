@@ -5,7 +5,7 @@ use egui::{Pos2, Vec2};
 use egui_kittest::kittest::{NodeT, Queryable};
 use klar::app::App;
 use klar::app::input::hands::Hands;
-use klar::app::state::{Dialog, Selection, ThemeChoice, UiState, ViewKey};
+use klar::app::state::{Dialog, FormPanel, Selection, ThemeChoice, UiState, ViewKey};
 use klar::ids::{BrokerId, Offset, PartitionIndex};
 use klar::inspect::*;
 
@@ -283,10 +283,10 @@ fn letters_typed_beside_a_field_do_nothing() {
     type_kiosk(&mut window);
     assert_eq!(fixture.commands(), []);
     let state = window.state_mut().state_mut();
-    assert!(state.remembered.inspector_open && state.producing);
+    assert!(state.remembered.inspector_open && state.form_panel == Some(FormPanel::Produce));
     assert_eq!(state.dialog, None);
     // Not in a panel, but not in the diagram either.
-    state.producing = false;
+    state.form_panel = None;
     state.hands = Hands::default();
     window.key_press(egui::Key::K);
     window.run();

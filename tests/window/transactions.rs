@@ -7,7 +7,8 @@ use egui::{Key, Modifiers, Vec2};
 use egui_kittest::kittest::{NodeT as _, Queryable};
 use klar::app::query::isolation::SeenBy;
 use klar::app::state::{
-    BrowseStart, ClientsTab, Dialog, Looking, Selection, TopicChoices, TopicTab, UiState, ViewKey,
+    BrowseStart, ClientsTab, Dialog, FormPanel, Looking, Selection, TopicChoices, TopicTab,
+    UiState, ViewKey,
 };
 use klar::ids::*;
 use klar::inspect::*;
@@ -592,7 +593,7 @@ fn places_without_transactions_say_why() {
     window.get_by_label("Write in transactions").click();
     settle(&mut window);
     let state = window.state_mut().state_mut();
-    assert!(state.producing && state.produce.in_transactions());
+    assert!(state.form_panel == Some(FormPanel::Produce) && state.produce.in_transactions());
     let mut window = open(&store(), SIZES[0], true, |state| {
         state.open_tab("orders", TopicTab::Transactions);
     });

@@ -2,7 +2,7 @@
 
 use egui::Key;
 
-use super::{Action, Keys};
+use super::{Action, KeyEffect, Keys};
 use crate::app::query::faults::{self, Offer, Verb};
 use crate::app::query::undo::Undo;
 use crate::app::scene::Scene;
@@ -131,7 +131,11 @@ pub const ACTIONS: &[Action] = &[
         Keys::shift(Key::L).on_view(),
         Verb::Quicken
     ),
-    on_selected!("Heal this link", Keys::plain(Key::H), Verb::HealLink),
+    on_selected!(
+        "Heal this link",
+        Keys::plain(Key::H).with_effect(KeyEffect::Changes),
+        Verb::HealLink
+    ),
     on_selected!(
         "Elect another leader",
         Keys::plain(Key::E).on_view(),
@@ -140,7 +144,7 @@ pub const ACTIONS: &[Action] = &[
     Action {
         name: "Heal all links",
         group: "Faults",
-        keys: Some(Keys::shift(Key::H)),
+        keys: Some(Keys::shift(Key::H).with_effect(KeyEffect::Changes)),
         can: |scene| scene.abilities.break_things && faults::heal(scene.picture).is_some(),
         run: |scene| {
             scene.send(Command::HealLinks);

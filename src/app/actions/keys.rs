@@ -3,14 +3,43 @@
 use egui::{Key, Modifiers};
 
 use crate::app::input::hands::Hands;
+use crate::app::input::presses::KeyPress;
+use crate::app::state::UiState;
 
-/// A key with its modifiers.
+/// A key with its modifiers. A sign or a digit stands for its character, whichever keys type it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Keys {
     pub modifiers: Modifiers,
     pub key: Key,
-    /// They break or delete something: only a click or an arrow key in the view makes them act.
-    pub on_view: bool,
+    pub effect: KeyEffect,
+}
+
+/// What a shortcut does to the cluster, from the least to the most harm that it does by accident.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum KeyEffect {
+    /// It changes only what the window shows.
+    Shows,
+    /// It pauses, steps or changes the speed of time.
+    Paces,
+    /// It changes the cluster in another way that is easily undone.
+    Changes,
+    /// It breaks or deletes something.
+    Breaks,
+}
+
+impl KeyEffect {
+    /// The most that a shortcut may do now.
+    pub fn allowed(state: &UiState) -> KeyEffect {
+        if state.shows_form_panel() || state.has_inline_form {
+            KeyEffect::Shows
+        } else if state.shows_lesson() {
+            KeyEffect::Paces
+        } else if state.hands == Hands::OnView {
+            KeyEffect::Breaks
+        } else {
+            KeyEffect::Changes
+        }
+    }
 }
 
 impl Keys {
@@ -19,7 +48,7 @@ impl Keys {
         Keys {
             modifiers: Modifiers::NONE,
             key,
-            on_view: false,
+            effect: KeyEffect::Shows,
         }
     }
 
@@ -27,8 +56,7 @@ impl Keys {
     pub const fn shift(key: Key) -> Keys {
         Keys {
             modifiers: Modifiers::SHIFT,
-            key,
-            on_view: false,
+            ..Keys::plain(key)
         }
     }
 
@@ -36,51 +64,28 @@ impl Keys {
     pub const fn command(key: Key) -> Keys {
         Keys {
             modifiers: Modifiers::COMMAND,
-            key,
-            on_view: false,
+            ..Keys::plain(key)
         }
     }
 
-    /// The same, but only while the user's hands are on the view.
-    pub const fn on_view(mut self) -> Keys {
-        self.on_view = true;
+    pub const fn with_effect(mut self, effect: KeyEffect) -> Keys {
+        self.effect = effect;
         self
     }
 
-    /// Whether they act after what the user did last.
-    pub fn may_act(self, hands: Hands) -> bool {
-        match hands {
-            Hands::OnView => true,
-            Hands::Elsewhere => !self.on_view,
-            Hands::InForm => matches!(self.key, Key::Escape | Key::F5) || self.modifiers.command,
-        }
+    /// The same, but only while the user's hands are on the view and no panel is open.
+    pub const fn on_view(self) -> Keys {
+        self.with_effect(KeyEffect::Breaks)
     }
 
-    /// Whether these modifiers make the press mean this. Signs and digits need Shift on some keyboards
-    /// and not on others; with letters and arrows Shift means something else.
-    pub fn are_held(self, modifiers: Modifiers) -> bool {
-        use Key::*;
-        let typed_as_it_comes = matches!(
-            self.key,
-            Questionmark
-                | Slash
-                | Plus
-                | Minus
-                | Num0
-                | Num1
-                | Num2
-                | Num3
-                | Num4
-                | Num5
-                | Num6
-                | Num7
-                | Num8
-        );
-        if typed_as_it_comes {
-            modifiers.matches_logically(self.modifiers)
-        } else {
-            modifiers.matches_exact(self.modifiers)
-        }
+    /// Whether they act, given what is open and what the user did last.
+    pub fn may_act(self, state: &UiState) -> bool {
+        let leaves_form = matches!(self.key, Key::Escape | Key::F5) || self.modifiers.command;
+        self.effect <= KeyEffect::allowed(state) && (state.hands != Hands::InForm || leaves_form)
+    }
+
+    pub fn matches(self, press: &KeyPress) -> bool {
+        self.key == press.key && press.modifiers.matches_exact(self.modifiers)
     }
 
     /// As printed on a key: `Ctrl K`, `Shift T`, `?`.
@@ -100,6 +105,7 @@ impl Keys {
             Key::ArrowRight => "→",
             Key::OpenBracket => "[",
             Key::CloseBracket => "]",
+            Key::CloseCurlyBracket => "}",
             Key::Period => ".",
             key => key.symbol_or_name(),
         });

@@ -1,8 +1,8 @@
 //! Everything that can be done with the keyboard or the palette, in one table.
 //!
 //! The palette, the shortcut sheet, the manual and the keyboard all read [`TABLE`], so they cannot disagree. No shortcut
-//! acts while a text field has focus or a dialog is open. Letters do nothing while a form was used last, and destructive
-//! actions need a click or an arrow key in the view first ([`Hands`]).
+//! acts while a text field has focus or a dialog is open. Letters do nothing while a form was used last ([`Hands`]), and what
+//! is open limits what a key may do to the cluster ([`KeyEffect`]).
 
 pub mod cluster;
 pub mod clusters;
@@ -29,8 +29,9 @@ pub mod transfers;
 
 use egui::Key;
 
-pub use self::keys::{Keys, VIEW_KEYS};
+pub use self::keys::{KeyEffect, Keys, VIEW_KEYS};
 use super::input::hands::Hands;
+use super::input::presses::KeyPress;
 use super::scene::Scene;
 use super::state::{Dialog, ViewKey};
 
@@ -144,51 +145,82 @@ pub fn available(scene: &Scene<'_>) -> Vec<Action> {
 }
 
 /// Carries out the shortcuts pressed in this frame; `views` are in the order of the navigation.
+///
+/// A slow frame may bring a whole word, so each key meets the state that the keys before it have left.
 pub fn run_pressed(
     ctx: &egui::Context,
     views: impl Iterator<Item = ViewKey>,
     scene: &mut Scene<'_>,
 ) {
-    let palette = Keys::command(Key::K);
+    let views: Vec<ViewKey> = views.collect();
+    // A click in this frame has not taken effect yet; it may select something else or lead into a field.
+    let is_clicking = ctx.input(|input| input.pointer.any_pressed());
+    if scene.state.dialog.is_some() || (is_clicking && scene.state.hands == Hands::OnView) {
+        scene.state.hands = Hands::Elsewhere;
+    }
+    let mut next_event = 0;
+    while let Some(press) = KeyPress::first_from(ctx, next_event) {
+        next_event = press.events.end;
+        // A letter of a word may close the form, and the next letter must still break nothing.
+        if scene.state.hands == Hands::OnView && KeyEffect::allowed(scene.state) < KeyEffect::Breaks
+        {
+            scene.state.hands = Hands::Elsewhere;
+        }
+        if run_shortcut(&press, &views, scene) {
+            next_event = press.events.start;
+            press.consume(ctx);
+        }
+    }
+    // An arrow key that moves through the view is as good as a click in it.
+    if scene.state.row_step != 0 || scene.state.lane_move.is_some() {
+        scene.state.hands = Hands::OnView;
+    }
+}
+
+/// False if the press is no shortcut now, and is left to the widgets.
+fn run_shortcut(press: &KeyPress, views: &[ViewKey], scene: &mut Scene<'_>) -> bool {
+    let (ctx, palette) = (scene.ctx, Keys::command(Key::K));
     // The palette opens even out of a text field; nothing else does.
-    if take_press(ctx, palette) {
+    if palette.matches(press) {
         show(scene, palette, "search");
         scene.state.dialog = match scene.state.dialog {
             Some(Dialog::Palette) => None,
             _ => Some(Dialog::Palette),
         };
-        return;
+        return true;
     }
-    if scene.state.dialog.is_some() {
-        scene.state.hands = Hands::Elsewhere;
-    }
-    if ctx.text_edit_focused() || scene.state.dialog.is_some() || egui::Popup::is_any_open(ctx) {
-        return;
-    }
-    let hands = scene.state.hands;
-    if hands != Hands::InForm
-        && let Some((view, key)) = pressed_view(ctx, views)
-    {
-        show(scene, Keys::plain(key), &format!("show {view:?}"));
-        scene.state.go_to(view);
-        scene.state.hands = Hands::Elsewhere;
+    let state = &*scene.state;
+    let is_typing = ctx.text_edit_focused() || state.focus_filter;
+    if is_typing || state.dialog.is_some() || egui::Popup::is_any_open(ctx) {
+        return false;
     }
     // Space and Enter belong to a button that has the keyboard.
     let on_a_button = ctx.memory(|memory| memory.focused().is_some());
-    let presses = |keys: &Keys| on_a_button && matches!(keys.key, Key::Space | Key::Enter);
-    let is_free = |keys: &Keys| keys.may_act(hands) && !presses(keys);
-    for action in available(scene) {
-        let keys = action.keys.filter(is_free);
-        if let Some(keys) = keys.filter(|keys| take_press(ctx, *keys)) {
+    let is_free = !(on_a_button && matches!(press.key, Key::Space | Key::Enter));
+    let acts = |keys: Keys| is_free && keys.matches(press) && keys.may_act(state);
+    let mut views = views.iter().zip(VIEW_KEYS.map(Keys::plain));
+    if let Some((view, keys)) = views.find(|(_, keys)| acts(*keys)) {
+        show(scene, keys, &format!("show {view:?}"));
+        scene.state.go_to(*view);
+        scene.state.hands = Hands::Elsewhere;
+        return true;
+    }
+    let mut actions = available(scene).into_iter();
+    let action = actions.find(|action| action.keys.is_some_and(acts));
+    let keys = Keys {
+        modifiers: press.modifiers,
+        ..Keys::plain(press.key)
+    };
+    match action {
+        Some(action) => {
             show(scene, keys, action.name);
             (action.run)(scene);
         }
+        None if press.is_repeat => {}
+        // It may mean something where the keyboard is.
+        None => show(scene, keys, ""),
     }
-    show_others(ctx, scene);
-    // An arrow key that moves through the view is as good as a click in it.
-    if scene.state.row_step != 0 || scene.state.lane_move.is_some() {
-        scene.state.hands = Hands::OnView;
-    }
+    action.is_some()
 }
 
 /// Shows an audience which keys were pressed, and what they do to what is selected.
@@ -199,54 +231,10 @@ fn show(scene: &mut Scene<'_>, keys: Keys, does: &str) {
     scene.state.presenting.press(keys.label(mac), does, now);
 }
 
-/// The same for keys that mean something only where the keyboard is. No text field has it.
-fn show_others(ctx: &egui::Context, scene: &mut Scene<'_>) {
-    let pressed = |event: &egui::Event| match event {
-        egui::Event::Key {
-            key,
-            modifiers,
-            pressed: true,
-            repeat: false,
-            ..
-        } => Some(Keys {
-            modifiers: *modifiers,
-            ..Keys::plain(*key)
-        }),
-        _ => None,
-    };
-    let others: Vec<Keys> = ctx.input(|input| input.events.iter().filter_map(pressed).collect());
-    // What `/` leads to is typed in the same frame.
-    if !scene.state.focus_filter {
-        for keys in others {
-            show(scene, keys, "");
-        }
-    }
-}
-
-/// Takes a press of these keys out of the input; false when there was none.
-fn take_press(ctx: &egui::Context, keys: Keys) -> bool {
-    let pressed = |event: &egui::Event| {
-        matches!(event, egui::Event::Key { key, modifiers, pressed: true, .. }
-            if *key == keys.key && keys.are_held(*modifiers))
-    };
-    ctx.input_mut(|input| {
-        let before = input.events.len();
-        input.events.retain(|event| !pressed(event));
-        input.events.len() < before
-    })
-}
-
-fn pressed_view(
-    ctx: &egui::Context,
-    views: impl Iterator<Item = ViewKey>,
-) -> Option<(ViewKey, Key)> {
-    let mut views = views.zip(VIEW_KEYS);
-    views.find(|(_, key)| take_press(ctx, Keys::plain(*key)))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::app::state::UiState;
 
     /// Keys that mean two things in the tables of every view, with the actions that share them.
     fn shared() -> Vec<(String, Vec<&'static str>)> {
@@ -297,18 +285,22 @@ mod tests {
         for action in faults::ACTIONS {
             let keys = action.keys.unwrap();
             assert_eq!(
-                keys.on_view,
+                keys.effect == KeyEffect::Breaks,
                 !harmless.contains(&action.name),
                 "{}",
                 action.name
             );
         }
+        let after = |hands| UiState {
+            hands,
+            ..UiState::default()
+        };
         let kill = Keys::plain(Key::K).on_view();
-        assert!(kill.may_act(Hands::OnView));
-        assert!(!kill.may_act(Hands::Elsewhere) && !kill.may_act(Hands::InForm));
+        assert!(kill.may_act(&after(Hands::OnView)));
+        assert!(!kill.may_act(&after(Hands::Elsewhere)) && !kill.may_act(&after(Hands::InForm)));
         // "kiosk" typed beside a field: neither hides the inspector nor opens a dialog.
-        assert!(Keys::plain(Key::I).may_act(Hands::Elsewhere));
-        assert!(!Keys::plain(Key::I).may_act(Hands::InForm));
-        assert!(Keys::plain(Key::Escape).may_act(Hands::InForm));
+        assert!(Keys::plain(Key::I).may_act(&after(Hands::Elsewhere)));
+        assert!(!Keys::plain(Key::I).may_act(&after(Hands::InForm)));
+        assert!(Keys::plain(Key::Escape).may_act(&after(Hands::InForm)));
     }
 }

@@ -2,7 +2,7 @@
 
 use egui::Key;
 
-use super::{Action, Keys, keyed};
+use super::{Action, KeyEffect, Keys, keyed};
 use crate::app::query::pace::{SLOWDOWNS, nearest};
 use crate::app::scene::Scene;
 use crate::inspect::Command;
@@ -26,6 +26,12 @@ fn is_slowed(scene: &Scene<'_>) -> bool {
     scene.abilities.turn_time && scene.picture.pace.slowdown > 1
 }
 
+const FREEZE_KEYS: Keys = Keys::shift(Key::F).with_effect(KeyEffect::Changes);
+
+const fn pace_key(key: Key) -> Keys {
+    Keys::plain(key).with_effect(KeyEffect::Paces)
+}
+
 const fn action(
     name: &'static str,
     keys: Keys,
@@ -39,19 +45,19 @@ const fn action(
 pub const ACTIONS: &[Action] = &[
     action(
         "Pause time",
-        Keys::plain(Key::Space),
+        pace_key(Key::Space),
         |scene| scene.abilities.turn_time && !scene.picture.pace.paused,
         toggle_pause,
     ),
     action(
         "Let time go on",
-        Keys::plain(Key::Space),
+        pace_key(Key::Space),
         |scene| scene.abilities.turn_time && scene.picture.pace.paused,
         toggle_pause,
     ),
     action(
         "Step one message between brokers",
-        Keys::plain(Key::Period),
+        pace_key(Key::Period),
         |scene| {
             let pace = &scene.picture.pace;
             scene.abilities.turn_time && (pace.paused || pace.replication_frozen)
@@ -62,33 +68,28 @@ pub const ACTIONS: &[Action] = &[
     ),
     action(
         "Slower",
-        Keys::plain(Key::OpenBracket),
+        pace_key(Key::OpenBracket),
         |scene| {
             scene.abilities.turn_time
                 && scene.picture.pace.slowdown < SLOWDOWNS[SLOWDOWNS.len() - 1]
         },
         |scene| slow_to(scene, nearest(scene.picture.pace.slowdown) + 1),
     ),
-    action(
-        "Faster",
-        Keys::plain(Key::CloseBracket),
-        is_slowed,
-        |scene| {
-            slow_to(
-                scene,
-                nearest(scene.picture.pace.slowdown).saturating_sub(1),
-            )
-        },
-    ),
+    action("Faster", pace_key(Key::CloseBracket), is_slowed, |scene| {
+        slow_to(
+            scene,
+            nearest(scene.picture.pace.slowdown).saturating_sub(1),
+        )
+    }),
     action(
         "Full speed",
-        Keys::shift(Key::CloseBracket),
+        pace_key(Key::CloseCurlyBracket),
         is_slowed,
         |scene| slow_to(scene, 0),
     ),
     action(
         "Freeze replication",
-        Keys::shift(Key::F),
+        FREEZE_KEYS,
         |scene| scene.abilities.turn_time && !scene.picture.pace.replication_frozen,
         |scene| {
             scene.send(Command::FreezeReplication);
@@ -96,7 +97,7 @@ pub const ACTIONS: &[Action] = &[
     ),
     action(
         "Thaw replication",
-        Keys::shift(Key::F),
+        FREEZE_KEYS,
         |scene| scene.abilities.turn_time && scene.picture.pace.replication_frozen,
         |scene| {
             scene.send(Command::ThawReplication);

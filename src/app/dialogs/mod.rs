@@ -224,7 +224,9 @@ fn is_waiting(scene: &Scene<'_>) -> bool {
 fn failure(ui: &mut Ui, scene: &Scene<'_>) {
     let sent = scene.state.dialog_sent.as_ref();
     if let Some(failure) = sent.and_then(Sent::failure) {
-        show_failure(ui, failure);
+        let mut failure = failure.clone();
+        failure.what_to_do = scene.with_data_dir(&failure.what_to_do);
+        show_failure(ui, &failure);
     }
 }
 

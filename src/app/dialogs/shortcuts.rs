@@ -12,7 +12,7 @@ pub fn draw(ui: &mut Ui, views: &[Box<dyn View>], scene: &mut Scene<'_>) {
     widgets::title(ui, "Shortcuts");
     widgets::muted(
         ui,
-        "None acts while you type. What breaks or deletes something acts only after a click or an arrow key in the view.",
+        "None acts while you type. What breaks or deletes something needs a click or an arrow key in the view, and no open panel.",
     );
     ui.add_space(space::S);
     let groups = groups(ui.ctx(), views, scene);

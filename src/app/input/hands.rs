@@ -8,7 +8,7 @@ use egui::{Context, Order, Pos2, Rect};
 /// What was used last.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Hands {
-    /// The view in the middle, by a click or an arrow key: every shortcut acts.
+    /// The view in the middle, by a click or an arrow key: every shortcut acts, unless a panel is open.
     OnView,
     /// A form, such as the produce panel: only `Esc` and keys with Ctrl act.
     InForm,

@@ -3,4 +3,5 @@
 pub mod dropping;
 pub mod focus;
 pub mod hands;
+pub mod presses;
 pub mod steady;

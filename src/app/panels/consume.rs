@@ -418,7 +418,7 @@ fn buttons(ui: &mut Ui, scene: &mut Scene<'_>, form: &mut ConsumeForm) {
             }
         }
         if widgets::button(ui, "Close").clicked() {
-            scene.state.consuming = false;
+            scene.state.form_panel = None;
         }
     });
 }
@@ -443,7 +443,7 @@ fn last_outcome(ui: &mut Ui, scene: &mut Scene<'_>) {
             let color = Theme::of(ui).bad;
             let name = RichText::new(&failure.name).font(theme::heading());
             ui.add(Label::new(name.color(color)).wrap());
-            widgets::paragraph(ui, &failure.sentence());
+            widgets::paragraph(ui, &scene.with_data_dir(&failure.sentence()));
         }
     }
 }

@@ -45,7 +45,7 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>) {
             // Room for the floating scroll bar.
             ui.set_max_width(ui.available_width() - space::S);
             let in_body = match (lessons.course(), lessons.next()) {
-                (Some(course), _) => draw_course(ui, course, halt.is_some(), marked),
+                (Some(course), _) => draw_course(ui, scene, course, halt.is_some(), marked),
                 (None, Some(next)) => draw_next(ui, next, lessons),
                 (None, None) => None,
             };
@@ -100,6 +100,7 @@ fn foot(ui: &mut Ui, lessons: &Lessons) -> Option<Ask> {
 /// Draws the step it is at; `marked` is the answer that arrow keys chose before an audience.
 fn draw_course(
     ui: &mut Ui,
+    scene: &Scene<'_>,
     course: &Course,
     is_halted: bool,
     marked: Option<usize>,
@@ -126,7 +127,7 @@ fn draw_course(
         }
     }
     if let Some(failure) = course.run.failure()
-        && failed(ui, failure)
+        && failed(ui, scene, failure)
     {
         asked = Some(Ask::TryAgain);
     }
@@ -306,12 +307,17 @@ fn halted(ui: &mut Ui, halt: &Halt) -> Option<Command> {
 }
 
 /// Why it does not go on; true when it shall try again.
-fn failed(ui: &mut Ui, failure: &Failure) -> bool {
+fn failed(ui: &mut Ui, scene: &Scene<'_>, failure: &Failure) -> bool {
     let theme = Theme::of(ui);
     tinted(ui, theme.bad, |ui| {
         let name = RichText::new(&failure.name).font(theme::heading());
         ui.add(Label::new(name.color(theme.bad)).wrap());
-        named_wrapped(ui, &failure.sentence(), &theme::body(), theme.text);
+        named_wrapped(
+            ui,
+            &scene.with_data_dir(&failure.sentence()),
+            &theme::body(),
+            theme.text,
+        );
         if is_about_gone(failure) {
             widgets::paragraph(ui, "The experiment needs it. Start over to have it again.");
             return false;

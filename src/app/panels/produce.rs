@@ -58,6 +58,9 @@ fn contents(ui: &mut Ui, scene: &mut Scene<'_>, form: &mut ProduceForm) {
     if form.mode == Mode::AtRate {
         templates(ui, form);
     }
+    if std::mem::take(&mut scene.state.focus_produce) {
+        produce_field::focus_first(ui, [("Key", &form.key), ("Value", &form.value)]);
+    }
     produce_field::draw(ui, "Key", &mut form.key, 1, "Null key");
     produce_field::draw(ui, "Value", &mut form.value, VALUE_LINES, "Tombstone");
     produce_sent::placeholders(ui, scene, form);

@@ -14,6 +14,18 @@ const PREVIEW_BYTES: usize = 4 * PREVIEW_CHARS;
 /// Characters that write one byte as hex, its space included.
 const HEX_CHARS: usize = 3;
 
+fn field_id(ui: &Ui, name: &str) -> egui::Id {
+    ui.make_persistent_id(("record field", name))
+}
+
+/// Gives the keyboard to the first of these fields that takes text. Call before they are drawn into `ui`.
+pub fn focus_first(ui: &Ui, fields: [(&str, &Field); 2]) {
+    let takes_text = |field: &Field| field.encoding != Encoding::Null && field.held().is_none();
+    if let Some((name, _)) = fields.into_iter().find(|(_, field)| takes_text(field)) {
+        ui.memory_mut(|memory| memory.request_focus(field_id(ui, name)));
+    }
+}
+
 /// Draws a field of so many lines with the ways its text becomes bytes.
 pub fn draw(ui: &mut Ui, name: &str, field: &mut Field, lines: usize, null_name: &str) {
     encodings(ui, name, field, null_name);
@@ -24,7 +36,7 @@ pub fn draw(ui: &mut Ui, name: &str, field: &mut Field, lines: usize, null_name:
         held(ui, name, field);
         return;
     }
-    let id = ui.make_persistent_id(("record field", name));
+    let id = field_id(ui, name);
     take_long_paste(ui, id, field);
     let limit = match field.encoding {
         Encoding::Hex => HEX_CHARS * TYPED_BYTES,

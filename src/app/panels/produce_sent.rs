@@ -64,7 +64,7 @@ fn buttons(ui: &mut Ui, scene: &mut Scene<'_>, form: &mut ProduceForm) {
             send(scene, Command::Produce(last.as_ref().clone()));
         }
         if widgets::button(ui, "Close").clicked() {
-            scene.state.producing = false;
+            scene.state.form_panel = None;
         }
     });
 }
@@ -116,7 +116,7 @@ fn last_outcome(ui: &mut Ui, scene: &mut Scene<'_>) {
                     .select(Selection::Record(topic, partition, offset));
             }
         }
-        Some(Err(failure)) => failed(ui, &failure),
+        Some(Err(failure)) => failed(ui, scene, &failure),
     }
 }
 
@@ -132,11 +132,11 @@ fn said(scene: &Scene<'_>, done: &Done) -> String {
     }
 }
 
-fn failed(ui: &mut Ui, failure: &Failure) {
+fn failed(ui: &mut Ui, scene: &Scene<'_>, failure: &Failure) {
     let color = Theme::of(ui).bad;
     let name = RichText::new(&failure.name).font(theme::heading());
     ui.add(Label::new(name.color(color)).wrap());
-    widgets::paragraph(ui, &failure.sentence());
+    widgets::paragraph(ui, &scene.with_data_dir(&failure.sentence()));
 }
 
 /// What became of a producer's records: `1,042 acked`, `1,042 acked, 3 failed`.
@@ -193,6 +193,6 @@ fn one_running(ui: &mut Ui, scene: &mut Scene<'_>, producer: &ProducerSnapshot) 
     if producer.failed > 0
         && let Some(error) = &producer.last_error
     {
-        failed(ui, error);
+        failed(ui, scene, error);
     }
 }

@@ -49,7 +49,7 @@ fn panel(ui: &mut Ui, scene: &mut Scene<'_>, form: &mut ResetForm, group: &Arc<G
         .show_separator_line(false)
         .show(ui, |ui| {
             widgets::divider(ui);
-            outcome(ui, form);
+            outcome(ui, scene, form);
             if let Some(why) = scene.locked() {
                 widgets::small_wrapped(ui, why);
             }
@@ -344,7 +344,7 @@ fn check(ui: &mut Ui, form: &mut ResetForm, row: &ResetRow) {
     }
 }
 
-fn outcome(ui: &mut Ui, form: &ResetForm) {
+fn outcome(ui: &mut Ui, scene: &Scene<'_>, form: &ResetForm) {
     let fails = |sent: &Sent| sent.failure().cloned();
     let asked = form.asked.as_ref().and_then(|(.., sent)| fails(sent));
     let asked = asked.filter(|_| form.how == How::Time);
@@ -353,7 +353,7 @@ fn outcome(ui: &mut Ui, form: &ResetForm) {
     if let Some(failure) = failure {
         let name = RichText::new(&failure.name).font(theme::heading());
         ui.add(Label::new(name.color(Theme::of(ui).bad)).wrap());
-        widgets::paragraph(ui, &failure.sentence());
+        widgets::paragraph(ui, &scene.with_data_dir(&failure.sentence()));
     } else if let Some(Ok(done)) = sent.and_then(|(sent, _)| sent.result.as_ref()) {
         widgets::paragraph(ui, &done.sentence);
     }
@@ -382,16 +382,17 @@ fn buttons(
         }
         // `klar ctl` would reset the group of that name on klar's own cluster.
         if !scene.is_remote() && widgets::button(ui, "Copy as command").clicked() {
-            scene.copy(as_command(form, rows), "Command copied");
+            let command = format!("{} {}", scene.ctl_command(), ctl_arguments(form, rows));
+            scene.copy(command, "Command copied");
         }
         if widgets::button(ui, "Close").clicked() {
-            scene.state.resetting = false;
+            scene.state.form_panel = None;
         }
     });
 }
 
-/// The same with `klar ctl`. Partitions are named where some of the topics' are left out.
-fn as_command(form: &ResetForm, rows: &[ResetRow]) -> String {
+/// What follows `klar ctl` to do the same. Partitions are named where some of the topics' are left out.
+fn ctl_arguments(form: &ResetForm, rows: &[ResetRow]) -> String {
     let (option, value) = match form.how {
         How::Earliest => ("--to-earliest", None),
         How::Latest => ("--to-latest", None),
@@ -403,7 +404,7 @@ fn as_command(form: &ResetForm, rows: &[ResetRow]) -> String {
         How::Exact => ("--to-offset", Some(form.exact.trim().to_owned())),
         How::Copy => ("--from-group", Some(form.from.clone())),
     };
-    let mut command = format!("klar ctl groups reset {option}");
+    let mut command = format!("groups reset {option}");
     if let Some(value) = value {
         command += &format!("={}", shell_word(&value));
     }
@@ -435,31 +436,29 @@ mod tests {
     fn a_command_does_what_the_dialog_does_and_nothing_in_a_name_runs() {
         let place = |index| ("orders".to_owned(), PartitionIndex(index));
         let rows = [0, 1].map(|index| ResetRow::new(place(index), None, Offset(0), Offset(9)));
-        let check = |form: &ResetForm, command: &str| assert_eq!(as_command(form, &rows), command);
+        let check =
+            |form: &ResetForm, command: &str| assert_eq!(ctl_arguments(form, &rows), command);
         let mut form = ResetForm {
             group: "billing".into(),
             how: How::Latest,
             ..ResetForm::default()
         };
-        check(&form, "klar ctl groups reset --to-latest billing");
+        check(&form, "groups reset --to-latest billing");
         form.left_out.insert(place(0));
         check(
             &form,
-            "klar ctl groups reset --to-latest --partition=orders-1 billing",
+            "groups reset --to-latest --partition=orders-1 billing",
         );
         form.left_out.clear();
         form.group = "x'; reboot; '".into();
-        check(
-            &form,
-            r"klar ctl groups reset --to-latest 'x'\''; reboot; '\'''",
-        );
+        check(&form, r"groups reset --to-latest 'x'\''; reboot; '\'''");
         form.group = "-rf".into();
         form.how = How::Copy;
         form.from = "$(reboot)".into();
         form.topic = Some("orders".into());
         check(
             &form,
-            "klar ctl groups reset --from-group='$(reboot)' --topic=orders -- -rf",
+            "groups reset --from-group='$(reboot)' --topic=orders -- -rf",
         );
     }
 }

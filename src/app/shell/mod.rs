@@ -21,6 +21,7 @@ use egui::{CentralPanel, Frame, Margin, Panel, Rect, Ui, Vec2, vec2};
 use super::input::hands::Places;
 use super::input::steady;
 use super::scene::Scene;
+use super::state::FormPanel;
 use super::theme::{Theme, size, space};
 use super::views::View;
 use super::{inspector, panels};
@@ -67,7 +68,7 @@ pub fn draw(ui: &mut Ui, views: &mut [Box<dyn View>], scene: &mut Scene<'_>) {
     let listed = drawn.inner;
     let mut form = None;
     if scene.state.remembered.inspector_open {
-        let has_form = has_form(scene);
+        let has_form = scene.state.form_panel.is_some();
         let drawn = Panel::right("inspector")
             .default_size(scene.state.remembered.inspector_width)
             .size_range(size::INSPECTOR_RANGE)
@@ -102,6 +103,7 @@ fn middle(
     let frame = Frame::new()
         .fill(Theme::of(ui).window)
         .inner_margin(Margin::symmetric(room.x as i8, room.y as i8));
+    scene.state.has_inline_form = false;
     let drawn = CentralPanel::no_frame().frame(frame).show(ui, |ui| {
         above(ui, scene);
         if let Some(remote) = scene.remote().filter(|_| reported::is_blank(scene.picture)) {
@@ -117,26 +119,20 @@ fn middle(
         }
     });
     let view = drawn.response.rect;
-    scene.state.hands = Places { view, form }.follow(scene.ctx, scene.state.hands);
+    // A panel that a click has opened in this frame is not drawn yet, and keeps the hands.
+    if form.is_some() || !scene.state.shows_form_panel() {
+        scene.state.hands = Places { view, form }.follow(scene.ctx, scene.state.hands);
+    }
     scene.state.forget_keys();
-}
-
-/// A form has the inspector's place.
-fn has_form(scene: &Scene<'_>) -> bool {
-    scene.state.producing || scene.state.consuming || scene.state.resetting
 }
 
 /// Draws what stands beside the view: an open form, else the lesson, else the inspector.
 fn beside(ui: &mut Ui, scene: &mut Scene<'_>) {
-    if scene.state.producing {
-        panels::produce::draw(ui, scene);
-    } else if scene.state.consuming {
-        panels::consume::draw(ui, scene);
-    } else if scene.state.resetting {
-        panels::reset::draw(ui, scene);
-    } else if scene.state.shows_lesson() {
-        panels::lesson::draw(ui, scene);
-    } else {
-        inspector::draw(ui, scene);
+    match scene.state.form_panel {
+        Some(FormPanel::Produce) => panels::produce::draw(ui, scene),
+        Some(FormPanel::Consume) => panels::consume::draw(ui, scene),
+        Some(FormPanel::Reset) => panels::reset::draw(ui, scene),
+        None if scene.state.shows_lesson() => panels::lesson::draw(ui, scene),
+        None => inspector::draw(ui, scene),
     }
 }

@@ -118,14 +118,14 @@ fn outcomes(ui: &mut Ui, scene: &mut Scene<'_>, width: f32) {
                     ui.set_width(width - 2.0 * space::M - 34.0);
                     ui.add(
                         egui::Label::new(
-                            RichText::new(&notice.title)
+                            RichText::new(scene.with_data_dir(&notice.title))
                                 .font(theme::heading())
                                 .color(theme.text),
                         )
                         .wrap(),
                     );
                     if !notice.text.is_empty() {
-                        widgets::paragraph(ui, &notice.text);
+                        widgets::paragraph(ui, &scene.with_data_dir(&notice.text));
                     }
                 });
                 let close = ui.add(

@@ -12,7 +12,7 @@ use egui::{
     Panel, RichText, Sense, Stroke, Ui, ViewportCommand, vec2,
 };
 
-use super::{beside, has_form, middle, past, timeline, topbar};
+use super::{beside, middle, past, timeline, topbar};
 use crate::app::query::pace;
 use crate::app::scene::Scene;
 use crate::app::theme::{self, Theme, radius, size, space};
@@ -87,7 +87,7 @@ pub fn draw(ui: &mut Ui, views: &mut [Box<dyn View>], scene: &mut Scene<'_>) -> 
         .exact_size(TIMELINE)
         .frame(panel(space::M, space::XS))
         .show(ui, |ui| timeline::strip(ui, scene));
-    let (has_form, mut form) = (has_form(scene), None);
+    let (has_form, mut form) = (scene.state.form_panel.is_some(), None);
     if has_form || scene.state.shows_lesson() {
         let drawn = Panel::right("presenter lesson")
             .exact_size(size::INSPECTOR)

@@ -409,8 +409,7 @@ impl UiState {
 
     /// Whether the inspector's place shows a lesson.
     pub fn shows_lesson(&self) -> bool {
-        let is_covered =
-            self.producing || self.consuming || self.resetting || self.looking.is_some();
+        let is_covered = self.form_panel.is_some() || self.looking.is_some();
         self.lessons.nth().is_some() && self.remembered.inspector_open && !is_covered
     }
 

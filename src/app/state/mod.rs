@@ -103,6 +103,15 @@ pub enum Dialog {
     AbortStray(ProducerId),
 }
 
+/// A form that takes the inspector's place.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FormPanel {
+    Produce,
+    Consume,
+    /// Resets a group's offsets.
+    Reset,
+}
+
 /// A way to move the log lanes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LaneMove {
@@ -175,19 +184,16 @@ pub struct UiState {
     pub looking: Option<Looking>,
     /// Which events the Timeline view shows.
     pub timeline: EventFilter,
-    /// The produce panel takes the inspector's place.
-    pub producing: bool,
+    pub form_panel: Option<FormPanel>,
+    /// The view has drawn a form in the last frame, such as the field of a setting that is being changed.
+    pub has_inline_form: bool,
     /// What is typed in the produce panel; kept while it is closed.
     pub produce: ProduceForm,
-    /// The consume panel takes the inspector's place.
-    pub consuming: bool,
     /// What is typed in the consume panel; kept while it is closed.
     pub consume: ConsumeForm,
     /// The newest command sent from the consume panel, whose outcome it shows.
     pub consume_sent: Option<Sent>,
-    /// The panel that moves a group's offsets takes the inspector's place.
-    pub resetting: bool,
-    /// What is chosen in that panel; kept while it is closed.
+    /// What is chosen in the reset panel; kept while it is closed.
     pub reset: ResetForm,
     /// The newest command sent from the produce panel, whose outcome it shows.
     pub produce_sent: Option<Sent>,
@@ -214,6 +220,8 @@ pub struct UiState {
     pub search_anew: bool,
     /// Set by `/`: the view's filter field takes the keyboard in this frame.
     pub focus_filter: bool,
+    /// The produce panel was opened, and its first field takes the keyboard when it is drawn.
+    pub focus_produce: bool,
     /// Set by the keys that move the log lanes, for this frame.
     pub lane_move: Option<LaneMove>,
     /// Set by the arrow keys: the list in sight moves its selection by so many rows in this frame.
@@ -268,13 +276,7 @@ impl UiState {
 
     /// The inspector has its place back; true if a panel had it.
     fn close_panels(&mut self) -> bool {
-        let panels = [
-            &mut self.producing,
-            &mut self.consuming,
-            &mut self.resetting,
-        ];
-        let open = panels.into_iter().map(std::mem::take);
-        open.fold(false, |any, open| any | open)
+        self.form_panel.take().is_some()
     }
 
     /// Takes what is awaited from the picture. Once a frame, before it is drawn.
@@ -387,7 +389,8 @@ impl UiState {
     pub fn shows_transactions(&self) -> bool {
         let in_topic = matches!(self.tab(), Some(TopicTab::Log | TopicTab::Transactions));
         match self.view {
-            _ if self.producing || self.selection.is_transaction() => true,
+            _ if self.form_panel == Some(FormPanel::Produce) => true,
+            _ if self.selection.is_transaction() => true,
             _ if matches!(self.selection, Selection::Producer(_)) => true,
             ViewKey::Topics => in_topic,
             ViewKey::Clients => self.clients_tab == ClientsTab::Transactions,
@@ -400,9 +403,7 @@ impl UiState {
         if self.reset.group != group {
             self.reset = ResetForm::of(group);
         }
-        self.close_panels();
-        self.resetting = true;
-        self.remembered.inspector_open = true;
+        self.show_form(FormPanel::Reset);
     }
 
     /// Opens the same panel with everything moved to the beginning.
@@ -437,9 +438,19 @@ impl UiState {
     }
 
     fn show_produce_panel(&mut self) {
-        self.close_panels();
-        self.producing = true;
+        self.show_form(FormPanel::Produce);
+        self.focus_produce = true;
+    }
+
+    /// What is typed next is meant for the form, wherever the last click was.
+    fn show_form(&mut self, panel: FormPanel) {
+        self.form_panel = Some(panel);
         self.remembered.inspector_open = true;
+        self.hands = Hands::InForm;
+    }
+
+    pub fn shows_form_panel(&self) -> bool {
+        self.form_panel.is_some() && (self.remembered.inspector_open || self.presenting.is_on)
     }
 
     /// Opens the produce panel filled with this record.
@@ -475,10 +486,8 @@ impl UiState {
     }
 
     fn show_consume_panel(&mut self) {
-        self.close_panels();
-        self.consuming = true;
+        self.show_form(FormPanel::Consume);
         self.consume_sent = None;
-        self.remembered.inspector_open = true;
     }
 
     /// Begins to present, or ends it. The pictures are what an audience came for: other views stay a key away.

@@ -20,6 +20,8 @@ pub struct ConfigTab {
     filter: String,
     only_set: bool,
     edited: Option<(&'static str, String)>,
+    /// The setting's field takes the keyboard when it is drawn next.
+    focus_edited: bool,
 }
 
 /// Settings whose name or meaning contains `filter`, those the topic sets first.
@@ -147,6 +149,7 @@ impl ConfigTab {
         change.widget_info(|| named(change.enabled(), &format!("Change {}", config.name)));
         if change.clicked() {
             self.edited = Some((config.name, config.value.clone()));
+            self.focus_edited = true;
         }
         if config.set {
             let reset = unless(ui, scene.locked(), link, "Reset")
@@ -169,6 +172,10 @@ impl ConfigTab {
             return;
         };
         let field = text_field(ui, value, config.name, size::FIELD_TIME);
+        if std::mem::take(&mut self.focus_edited) {
+            field.request_focus();
+        }
+        scene.state.has_inline_form = true;
         let enter = field.lost_focus() && ui.input(|input| input.key_pressed(Key::Enter));
         let escape = ui.input(|input| input.key_pressed(Key::Escape));
         if primary_button(ui, "Save").clicked() || enter {

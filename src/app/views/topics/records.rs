@@ -247,7 +247,7 @@ impl RecordsTab {
         if let BrowseState::Failed(failure) = &browse.state {
             let color = Theme::of(ui).bad;
             ui.colored_label(color, &failure.name);
-            paragraph(ui, &failure.sentence());
+            paragraph(ui, &scene.with_data_dir(&failure.sentence()));
         }
         if browse.rows.is_empty() {
             self.nothing(ui, scene, topic, browse);
