@@ -11,10 +11,12 @@ use crate::inspect::{
     Cell, CellKind, KEY_BYTES, KeyStart, LANE_KEYS, Lane, TransactionOutcome, TransactionSpan,
     count_keys,
 };
-use crate::wire::records::{BatchView, Codec, ControlType, Record, murmur2};
+use crate::wire::records::{
+    BatchView, Codec, ControlType, MAX_DECOMPRESSED_BYTES, RecordSummary, murmur2,
+};
 
-/// Bytes one batch may expand to for its cells.
-const EXPANDED_BYTES: usize = 4 * 1024 * 1024;
+/// A batch that cannot be read is charged this many bytes beyond its records, which its decoder may have produced.
+const FAILED_BATCH_BYTES: usize = 4 * 1024 * 1024;
 
 /// What is known of one lane.
 #[derive(Debug, Default)]
@@ -133,11 +135,11 @@ impl Window {
 
     /// Makes cells of a batch's records; the bytes that took.
     fn take_cells(&mut self, batch: &BatchView<'_>, wanted: Range<Offset>) -> usize {
-        let Ok(mut records) = batch.records(EXPANDED_BYTES) else {
-            return EXPANDED_BYTES;
+        let Ok(mut records) = batch.records(MAX_DECOMPRESSED_BYTES) else {
+            return FAILED_BATCH_BYTES;
         };
-        loop {
-            match records.next_record() {
+        let failed_bytes = loop {
+            match records.next_summary() {
                 Ok(Some(record)) if record.offset < wanted.end => {
                     // Offsets that repeat or go back are damage, and would let a lane grow without a limit.
                     let last = self.cells.back().map(|held| held.cell.offset);
@@ -147,12 +149,12 @@ impl Window {
                         self.cells.push_back(hold(&record, control));
                     }
                 }
-                Ok(_) => break,
-                Err(_) => return EXPANDED_BYTES,
+                Ok(_) => break 0,
+                Err(_) => break FAILED_BATCH_BYTES,
             }
-        }
+        };
         let bytes = records.uncompressed_bytes(batch.body().len());
-        usize::try_from(bytes).unwrap_or(usize::MAX)
+        usize::try_from(bytes).map_or(usize::MAX, |bytes| bytes.saturating_add(failed_bytes))
     }
 
     pub fn show(
@@ -202,7 +204,7 @@ fn keys_of(cells: &VecDeque<Held>) -> Vec<KeyStart> {
     named.collect()
 }
 
-fn hold(record: &Record<'_>, control: bool) -> Held {
+fn hold(record: &RecordSummary<'_>, control: bool) -> Held {
     let key = record.key.unwrap_or_default();
     let mut start = [0; KEY_BYTES];
     let shown = key.len().min(KEY_BYTES);
@@ -214,9 +216,8 @@ fn hold(record: &Record<'_>, control: bool) -> Held {
     }
 }
 
-fn cell(record: &Record<'_>, control: bool) -> Cell {
-    let len = |part: Option<&[u8]>| part.map_or(0, <[u8]>::len);
-    let bytes = len(record.key) + len(record.value);
+fn cell(record: &RecordSummary<'_>, control: bool) -> Cell {
+    let bytes = record.key.map_or(0, <[u8]>::len) + record.value_bytes.unwrap_or(0);
     Cell {
         offset: record.offset,
         key_hash: record.key.filter(|_| !control).map(murmur2),
@@ -226,12 +227,12 @@ fn cell(record: &Record<'_>, control: bool) -> Cell {
 }
 
 /// What a record is, for its colour.
-pub(super) fn kind(record: &Record<'_>, control: bool) -> CellKind {
+pub(super) fn kind(record: &RecordSummary<'_>, control: bool) -> CellKind {
     match (control, record.control_type()) {
         (true, Some(ControlType::Commit)) => CellKind::Commit,
         (true, Some(ControlType::Abort)) => CellKind::Abort,
         (true, _) => CellKind::OtherControl,
-        (false, _) if record.value.is_none() => CellKind::Tombstone,
+        (false, _) if record.value_bytes.is_none() => CellKind::Tombstone,
         (false, _) => CellKind::Record,
     }
 }

@@ -3,12 +3,10 @@
 use super::lane::kind;
 use crate::ids::PartitionIndex;
 use crate::inspect::{BatchDetail, DETAIL_BYTES, RecordAnswer, RecordDetail, RecordFocus};
-use crate::wire::records::{BatchView, Record, partition_for_key};
+use crate::wire::records::{
+    BatchError, BatchView, MAX_DECOMPRESSED_BYTES, Record, partition_for_key,
+};
 
-/// Bytes a batch may expand to for one record in it …
-const EXPANDED_BYTES: usize = 8 * 1024 * 1024;
-/// … or this many times what it takes compressed, if that is more.
-const EXPANSION: usize = 4;
 /// Headers shown of a record.
 const HEADERS_SHOWN: usize = 1_000;
 
@@ -25,16 +23,18 @@ fn find(
     batch: &BatchView<'_>,
     focus: &RecordFocus,
     partitions: i32,
-) -> Result<Option<RecordDetail>, String> {
+) -> Result<Option<RecordDetail>, BatchError> {
     let whole = batch.body().len();
-    let limit = EXPANDED_BYTES.max(whole.saturating_mul(EXPANSION));
-    let mut records = batch.records(limit).map_err(|e| e.to_string())?;
+    let mut records = batch.records(MAX_DECOMPRESSED_BYTES)?;
     let mut found = None;
-    while let Some(record) = records.next_record().map_err(|e| e.to_string())? {
-        if record.offset == focus.offset && found.is_none() {
+    while found.is_none()
+        && let Some(record) = records.next_record()?
+    {
+        if record.offset == focus.offset {
             found = Some(detail(&record, focus, batch, partitions));
         }
     }
+    while records.next_summary()?.is_some() {}
     let uncompressed = records.uncompressed_bytes(whole);
     Ok(found.map(|mut detail| {
         detail.batch.uncompressed_bytes = uncompressed;
@@ -57,7 +57,7 @@ fn detail(
         partition: focus.partition,
         offset: record.offset,
         timestamp_ms: record.timestamp_ms,
-        kind: kind(record, control),
+        kind: kind(&record.summary(), control),
         key: record.key.map(cut),
         key_len: len(record.key),
         value: record.value.map(cut),

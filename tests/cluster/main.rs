@@ -11,6 +11,7 @@ mod ctl;
 mod doctor;
 mod embedded;
 mod groups;
+mod large_records;
 mod lessons;
 mod lessons_left;
 mod listeners;

@@ -112,8 +112,8 @@ fn a_request_unpacks_only_so_much_for_compacted_topics() {
     let mut rig = Rig::new();
     rig.create("t", 5, &[("cleanup.policy", "compact")]);
     let zeros = vec![0; 60_000];
-    let mut bomb = BatchBuilder::new().codec(Codec::Gzip);
-    for _ in 0..200 {
+    let mut bomb = BatchBuilder::new().codec(Codec::Zstd);
+    for _ in 0..800 {
         bomb.push(rig.now.as_ms(), Some(b"k"), Some(&zeros), &[]);
     }
     let bomb = Bytes::from(bomb.build().unwrap());
@@ -128,7 +128,7 @@ fn a_request_unpacks_only_so_much_for_compacted_topics() {
     let response = ask!(rig, connection, Produce, 9, request, ProduceResponse);
     let codes = response.responses[0].partition_responses.iter();
     let codes: Vec<i16> = codes.map(|partition| partition.error_code).collect();
-    assert_eq!(codes, [0, 0, 10, 10, 10], "12 MB each, 32 MiB in all");
+    assert_eq!(codes, [0, 0, 10, 10, 10], "48 MB each, 128 MiB in all");
 }
 
 #[test]

@@ -131,7 +131,7 @@ fn bombs_of_many_records_take_no_more_than_ten_times_their_bytes() {
     }
 }
 
-/// One record that is as large as is still opened, and one that promises gigabytes.
+/// One record of a few mebibytes, and one that promises gigabytes.
 #[test]
 fn bombs_of_one_record_take_no_more_than_ten_times_their_bytes() {
     for codec in PACKED {
@@ -144,6 +144,26 @@ fn bombs_of_one_record_take_no_more_than_ten_times_their_bytes() {
                 "{codec} {length}: {peak}"
             );
         }
+    }
+}
+
+/// A broker checks a record of any size below the limit without holding it.
+#[test]
+fn checking_a_large_record_takes_no_more_than_ten_times_its_compressed_bytes() {
+    const VALUE_BYTES: u64 = 100_000_000;
+    let rules = ProducedRules {
+        max_batch_bytes: usize::MAX,
+        keys_required: true,
+        timestamps_ms: None,
+    };
+    // Attributes, both deltas and an empty key come before the value, and the count of headers after it.
+    let fields = [&[0; 4][..], &promise(VALUE_BYTES)].concat();
+    let start = [promise(fields.len() as u64 + VALUE_BYTES + 1), fields].concat();
+    for codec in PACKED {
+        let batch = forge(codec, 1, &bomb(codec, &start, &[0], 1024 * 1024));
+        let (checked, peak) = heap::peak(|| validate_produced(&batch, &rules));
+        assert!(checked.is_err(), "{codec}: the record is not all there is");
+        assert!(peak <= MOST_PER_BYTE * batch.len(), "{codec}: {peak}");
     }
 }
 
@@ -169,9 +189,8 @@ fn what_is_only_declared_is_not_allocated() {
         &i32::MAX.to_be_bytes(),
     ]
     .concat();
-    let windowless = open(&forge(Codec::Zstd, 1, &zstd));
-    assert!(windowless <= 4 * 1024 * 1024 + SLACK_BYTES, "{windowless}");
     for (codec, body) in [
+        (Codec::Zstd, &zstd[..]),
         (Codec::Zstd, &zstd_content[..]),
         (Codec::Lz4, &lz4),
         (Codec::Snappy, &raw_snappy),

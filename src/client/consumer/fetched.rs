@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::aborted::{Aborted, Sieve};
 use crate::ids::{Offset, PartitionIndex};
-use crate::wire::records::{BatchError, Record, batches};
+use crate::wire::records::{BatchError, MAX_DECOMPRESSED_BYTES, Record, batches};
 
 /// Batches of one partition. They may begin before the offset asked for.
 #[derive(Debug, Clone, PartialEq)]
@@ -32,9 +32,6 @@ pub struct Visited {
     pub control: u64,
 }
 
-/// A batch whose records are counted may expand to this many bytes; of a larger one all records come at once.
-const COUNTED_BYTES: usize = 64 * 1024 * 1024;
-
 impl Fetched {
     /// Takes the first `most` records off, control records included: what is taken, and how many records that are
     /// at most. What remains is empty when `from` has reached `next`.
@@ -55,14 +52,14 @@ impl Fetched {
             return (self.next, span);
         }
         let (mut seen, mut end) = (0, None);
-        let counted = self.visit_all(COUNTED_BYTES, |record, _| {
+        let counted = self.visit_all(MAX_DECOMPRESSED_BYTES, u64::MAX, |record, _| {
             if seen < most {
                 end = Some(record.offset + 1);
             }
             seen += 1;
         });
         match (counted, end) {
-            (Ok(()), Some(end)) if seen > most => (end, most),
+            (Ok(_), Some(end)) if seen > most => (end, most),
             _ => (self.next, seen.min(most)),
         }
     }
@@ -79,7 +76,7 @@ impl Fetched {
         mut visit: impl FnMut(&Record<'_>),
     ) -> Result<Visited, BatchError> {
         let mut visited = Visited::default();
-        self.visit_all(limit, |record, control| {
+        self.visit_all(limit, u64::MAX, |record, control| {
             if control {
                 visited.control += 1;
             } else {
@@ -90,12 +87,29 @@ impl Fetched {
         Ok(visited)
     }
 
-    /// Shows each record but aborted ones, and whether it is a control record.
+    /// As [`Fetched::visit`], but stops after the batch with which the records reach `enough_bytes`. `from` moves past
+    /// what was visited, so the next call continues there.
+    pub(crate) fn visit_next(
+        &mut self,
+        enough_bytes: u64,
+        mut visit: impl FnMut(&Record<'_>),
+    ) -> Result<(), BatchError> {
+        self.from = self.visit_all(MAX_DECOMPRESSED_BYTES, enough_bytes, |record, control| {
+            if !control {
+                visit(record);
+            }
+        })?;
+        Ok(())
+    }
+
+    /// Shows each record but aborted ones, and whether it is a control record. Returns the offset where it stopped.
     fn visit_all(
         &self,
         limit: usize,
+        enough_bytes: u64,
         mut visit: impl FnMut(&Record<'_>, bool),
-    ) -> Result<(), BatchError> {
+    ) -> Result<Offset, BatchError> {
+        let mut bytes = 0;
         let mut aborted = Sieve::new(&self.aborted);
         for batch in batches(&self.batches) {
             let batch = match batch {
@@ -104,6 +118,9 @@ impl Fetched {
                 Err(BatchError::Cut { .. }) => break,
                 Err(error) => return Err(error),
             };
+            if batch.header().base_offset >= self.next {
+                break;
+            }
             let is_held_back = aborted.holds_back(batch.header());
             if is_held_back || batch.header().last_offset() < self.from {
                 continue;
@@ -115,13 +132,17 @@ impl Fetched {
             let mut records = batch.records(limit)?;
             while let Some(record) = records.next_record()? {
                 if record.offset >= self.next {
-                    return Ok(());
+                    return Ok(self.next);
                 }
                 if record.offset >= self.from {
                     visit(&record, control);
                 }
             }
+            bytes += records.uncompressed_bytes(batch.body().len());
+            if bytes >= enough_bytes {
+                return Ok(batch.header().last_offset().min(self.next + -1) + 1);
+            }
         }
-        Ok(())
+        Ok(self.next)
     }
 }

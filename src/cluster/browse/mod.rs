@@ -17,12 +17,11 @@ use crate::ids::{Offset, PartitionIndex, Time};
 use crate::inspect::{
     Browse, BrowseFrom, BrowseQuery, BrowseRow, BrowseState, Failure, MAX_BROWSE_ROWS,
 };
+use crate::wire::records::{BatchError, MAX_DECOMPRESSED_BYTES};
 pub use row::Filter;
 use row::row_of;
 use scan::Scan;
 
-/// What a batch may expand to when it is opened, bytes.
-const BATCH_BYTES: usize = 64 * 1024 * 1024;
 /// A topic that is not there is waited for this long, milliseconds.
 const TOPIC_PATIENCE_MS: i64 = 3_000;
 
@@ -287,7 +286,7 @@ impl Browser {
         let room = self.limit.saturating_sub(self.rows.len());
         let (mut found, mut scanned, mut stopped) = (Vec::new(), 0, None);
         let mut oldest_ms = i64::MAX;
-        let visited = fetched.visit(BATCH_BYTES, |record| {
+        let visited = fetched.visit(MAX_DECOMPRESSED_BYTES, |record| {
             if record.offset < from || record.offset >= until || stopped.is_some() {
                 return;
             }
@@ -307,7 +306,7 @@ impl Browser {
         scan.advance(stopped.unwrap_or(fetched.next));
         self.keep(found);
         if let Err(error) = visited {
-            return self.fail(unreadable(partition, fetched.from, &error.to_string()));
+            return self.fail(unreadable(partition, fetched.from, error));
         }
         if stopped.is_some() {
             return self.halt(Phase::LimitReached);
@@ -408,9 +407,9 @@ impl Browser {
     }
 }
 
-fn unreadable(partition: PartitionIndex, from: Offset, why: &str) -> Failure {
+fn unreadable(partition: PartitionIndex, from: Offset, why: BatchError) -> Failure {
     Failure {
-        name: "CORRUPT_MESSAGE (2)".into(),
+        name: why.failure_name().into(),
         what: format!("what partition {partition} sent from offset {from} on cannot be read: {why}"),
         what_to_do: "Look at the segment in the Segments tab; records behind it can be read from a later offset."
             .into(),

@@ -13,10 +13,8 @@ use crate::inspect::{
     CONSUMED_BYTES, CONSUMED_SHOWN, ConsumedRecord, ConsumerPlan, ConsumerReads, ConsumerSnapshot,
     ConsumerState, Failure, Isolation, MAX_CONSUMER_RATE, MAX_POLL_RECORDS, Place, RECORDS_SHOWN,
 };
-use crate::wire::records::murmur2;
+use crate::wire::records::{MAX_DECOMPRESSED_BYTES, murmur2};
 
-/// What a batch may expand to when it is opened, bytes.
-const BATCH_BYTES: usize = 64 * 1024 * 1024;
 /// Records are processed in steps at least this far apart, milliseconds.
 const STEP_MS: i64 = 5;
 /// Records processed in one step: the cluster's loop has other things to do.
@@ -297,7 +295,9 @@ impl Worker {
             self.polled
                 .push(((piece.topic.clone(), piece.partition), piece.next));
             let hand = &mut self.hand;
-            let visited = piece.visit(BATCH_BYTES, |record| hand.push_back(taken(&piece, record)));
+            let visited = piece.visit(MAX_DECOMPRESSED_BYTES, |record| {
+                hand.push_back(taken(&piece, record))
+            });
             if let Err(error) = visited {
                 self.damaged(now, &piece, &error.to_string());
                 return true;

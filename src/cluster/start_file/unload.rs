@@ -10,10 +10,7 @@ use crate::client::{Consumer, ConsumerConfig, ConsumerEvent, Fetched, Start};
 use crate::cluster::way::{Driver, Turn, Way};
 use crate::ids::Offset;
 use crate::inspect::{ClusterSnapshot, Failure, Place, TopicSnapshot};
-use crate::wire::records::Record;
-
-/// Bytes that a batch may unpack to.
-const BATCH_BYTES: usize = 64 * 1024 * 1024;
+use crate::wire::records::{MAX_DECOMPRESSED_BYTES, Record};
 
 /// A consumer waits for ever for a partition that has lost its leader, and other errands wait for this one.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -123,8 +120,8 @@ fn keep(
     into: &mut Vec<(Offset, RecordLine)>,
 ) -> Result<(), Failure> {
     let mut bytes = 0;
-    let visited = fetched.visit(BATCH_BYTES, |record| {
-        if record.offset < end {
+    let visited = fetched.visit(MAX_DECOMPRESSED_BYTES, |record| {
+        if record.offset < end && bytes <= *room {
             bytes += record.bytes as u64;
             into.push((record.offset, line(fetched, record)));
         }
@@ -132,7 +129,7 @@ fn keep(
     if let Err(error) = visited {
         let (topic, partition) = (&fetched.topic, fetched.partition);
         return Err(Failure {
-            name: "CORRUPT_MESSAGE (2)".into(),
+            name: error.failure_name().into(),
             what: format!("records of {topic}-{partition} cannot be read: {error}"),
             what_to_do: "Delete the records before it, or the topic".into(),
         });

@@ -1,8 +1,9 @@
 //! Reads a range of a topic's records, with klar's own consumer over the wire.
 //!
-//! It reads a piece of each partition ahead, and `merge` puts the records in order.
+//! It reads a piece of each partition ahead, and `merge` puts the records in order. A piece is decompressed a few batches at a
+//! time, as its records are taken, because it may expand to thousands of times its size.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use super::merge::Merge;
 use crate::client::{
@@ -17,13 +18,12 @@ use crate::inspect::{BrowseQuery, ExportEnd, ExportPlan, Failure, Isolation};
 use crate::wire::records::batches;
 
 const CLIENT_ID: &str = "klar-export";
-/// Bytes of records that are read ahead, all partitions together, as brokers store them: compressed text takes many times as
-/// much here.
+/// Bytes of records that are read ahead, all partitions together, as brokers store them.
 const AHEAD_BYTES: usize = 4 * 1024 * 1024;
 /// Of one partition, at least and at most so many.
 const PIECE_BYTES: (usize, usize) = (64 * 1024, 1024 * 1024);
-/// What a batch may expand to when it is opened, bytes.
-const BATCH_BYTES: usize = 64 * 1024 * 1024;
+/// The records that are decompressed in one step have at most this many times the size of a piece, and one batch more.
+const STEP_EXPANSION: u64 = 8;
 /// A partition that sends nothing for so long cannot be read, milliseconds.
 const PATIENCE_MS: i64 = 60_000;
 
@@ -37,6 +37,8 @@ pub struct Source {
     producer: Option<ProducerId>,
     producers_spans: Spans,
     merge: Merge,
+    /// Bytes of one partition's records that are decompressed in one step.
+    step_bytes: u64,
     /// Offsets that were passed, of how many, and how many of them were deleted before they could be read.
     passed: u64,
     of: u64,
@@ -48,8 +50,10 @@ struct Span {
     next: Offset,
     /// One past the last.
     end: Offset,
-    /// Records of the last piece.
+    /// Records that the last step decompressed.
     piece: usize,
+    /// The partition's events that are not handled yet, oldest first.
+    backlog: VecDeque<ConsumerEvent>,
     is_paused: bool,
 }
 
@@ -97,6 +101,7 @@ impl Source {
             producers_spans: Spans::new(),
             spans: BTreeMap::new(),
             merge: Merge::default(),
+            step_bytes: share as u64 * STEP_EXPANSION,
             passed: 0,
             of: 0,
             deleted: 0,
@@ -131,6 +136,7 @@ impl Source {
             next,
             end,
             piece: 0,
+            backlog: VecDeque::new(),
             is_paused: false,
         };
         self.spans.insert(partition, span);
@@ -150,6 +156,7 @@ impl Source {
                 heard = self.driver.now();
                 self.take(event)?;
             }
+            self.handle_backlogs()?;
             show(self.passed);
             self.steer();
             if self.merge.is_over() {
@@ -190,21 +197,50 @@ impl Source {
         self.deleted
     }
 
-    fn take(&mut self, event: ConsumerEvent) -> Result<(), Failure> {
-        let (partition, next) = match event {
-            ConsumerEvent::Records(mut fetched) => {
-                self.drop_other_producers(&mut fetched);
-                self.keep(&fetched)?;
-                (fetched.partition, fetched.next)
+    fn take(&mut self, mut event: ConsumerEvent) -> Result<(), Failure> {
+        let partition = match &mut event {
+            ConsumerEvent::Records(fetched) => {
+                self.drop_other_producers(fetched);
+                fetched.partition
             }
+            ConsumerEvent::Moved { partition, .. } => *partition,
+            ConsumerEvent::Failed { error, .. } => return Err(error.to_failure()),
+            ConsumerEvent::Offset { .. } => return Ok(()),
+        };
+        if let Some(span) = self.spans.get_mut(&partition) {
+            span.backlog.push_back(event);
+        }
+        Ok(())
+    }
+
+    /// Handles each partition's events until enough of its records wait in the merge.
+    fn handle_backlogs(&mut self) -> Result<(), Failure> {
+        let behind = self
+            .spans
+            .iter()
+            .filter(|(_, span)| !span.backlog.is_empty());
+        let behind: Vec<PartitionIndex> = behind.map(|(partition, _)| *partition).collect();
+        for partition in behind {
+            while let Some(span) = self.spans.get_mut(&partition)
+                && self.merge.waiting(partition) <= span.piece / 2
+                && let Some(event) = span.backlog.pop_front()
+            {
+                self.handle(event)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn handle(&mut self, event: ConsumerEvent) -> Result<(), Failure> {
+        let (partition, next) = match event {
+            ConsumerEvent::Records(fetched) => (fetched.partition, self.keep(fetched)?),
             ConsumerEvent::Moved { partition, to, .. } => {
                 if let Some(span) = self.spans.get(&partition) {
                     self.deleted += length(span.next, to.min(span.end));
                 }
                 (partition, to)
             }
-            ConsumerEvent::Failed { error, .. } => return Err(error.to_failure()),
-            ConsumerEvent::Offset { .. } => return Ok(()),
+            ConsumerEvent::Failed { .. } | ConsumerEvent::Offset { .. } => return Ok(()),
         };
         let Some(span) = self.spans.get_mut(&partition) else {
             return Ok(());
@@ -238,37 +274,46 @@ impl Source {
         fetched.batches = own.into();
     }
 
-    /// Keeps what is asked for of a piece.
-    fn keep(&mut self, fetched: &Fetched) -> Result<(), Failure> {
+    /// Keeps what is asked for of the next batches of a piece, and returns the offset after them. The rest of the piece
+    /// goes back to the backlog.
+    fn keep(&mut self, mut fetched: Fetched) -> Result<Offset, Failure> {
         let partition = fetched.partition;
         let Some(span) = self.spans.get_mut(&partition) else {
-            return Ok(());
+            return Ok(fetched.next);
         };
         let range = span.next..span.end;
-        let mut found = Vec::new();
-        let visited = fetched.visit(BATCH_BYTES, |record| {
+        // A batch beyond the range is not opened, so one that cannot be read can be left out.
+        fetched.next = fetched.next.min(range.end);
+        let (mut found, mut unread) = (Vec::new(), fetched.from);
+        let visited = fetched.visit_next(self.step_bytes, |record| {
+            unread = record.offset + 1;
             if range.contains(&record.offset) && self.filter.matches(record) {
                 found.push((record.offset, file_record(partition, record)));
             }
         });
         visited.map_err(|error| Failure {
-            name: "CORRUPT_MESSAGE (2)".into(),
+            name: error.failure_name().into(),
             what: format!(
                 "records of {}-{partition} from offset {} on cannot be read: {error}",
-                self.topic, fetched.from
+                self.topic, unread
             ),
             what_to_do: "Leave them out: export what is before them, then what is after them"
                 .into(),
         })?;
         span.piece = found.len();
         self.merge.add(partition, found);
-        Ok(())
+        let reached = fetched.from;
+        if reached < fetched.next {
+            span.backlog.push_front(ConsumerEvent::Records(fetched));
+        }
+        Ok(reached)
     }
 
     /// Reads on where half of the last piece is used up, so that little waits here.
     fn steer(&mut self) {
         for (partition, span) in &mut self.spans {
-            let is_full = self.merge.waiting(*partition) > span.piece / 2;
+            let is_full =
+                self.merge.waiting(*partition) > span.piece / 2 || !span.backlog.is_empty();
             if is_full != span.is_paused {
                 span.is_paused = is_full;
                 self.consumer.pause(&self.topic, *partition, is_full);

@@ -20,12 +20,12 @@ use crate::storage::disk::{Disk, Synced, write_new};
 use crate::storage::offset_index::HeaderTimes;
 use crate::storage::scan::Window;
 use crate::storage::segment::{LOG, Segment, file};
-use crate::wire::records::{BatchHeader, BatchView, Horizon, Record, emptied, filtered};
+use crate::wire::records::{
+    BatchHeader, BatchView, Horizon, MAX_DECOMPRESSED_BYTES, RecordSummary, emptied, filtered,
+};
 
 /// Bytes of a segment that are read and written without a look at anything else.
 const PIECE_BYTES: u64 = 1024 * 1024;
-/// Bytes the records of one batch may unpack to. A batch that has more stays as it is.
-const MAX_BATCH_BYTES: usize = 64 * 1024 * 1024;
 
 /// What a run works on, as it was when the run began.
 #[derive(Debug)]
@@ -331,9 +331,9 @@ impl Cleaning {
             at_ms: (self.order.now.as_ms()).saturating_add(self.order.delete_retention_ms),
             always: control && needless,
         };
-        let keep = |record: &Record<'_>| !goes && (control || self.stays(header, record));
+        let keep = |record: &RecordSummary<'_>| !goes && (control || self.stays(header, record));
         let believed = times == HeaderTimes::Right;
-        let Ok(left) = filtered(batch, horizon, MAX_BATCH_BYTES, keep) else {
+        let Ok(left) = filtered(batch, horizon, MAX_DECOMPRESSED_BYTES, keep) else {
             // Whatever is in it, nobody can say that it is not needed.
             self.tally.records_after += before;
             return output.keep(batch.bytes(), believed);
@@ -357,7 +357,7 @@ impl Cleaning {
     }
 
     /// Whether a record is the newest of its key, and no tombstone that every reader has had time to see.
-    fn stays(&self, header: &BatchHeader, record: &Record<'_>) -> bool {
+    fn stays(&self, header: &BatchHeader, record: &RecordSummary<'_>) -> bool {
         if record.offset >= self.end {
             return true;
         }
@@ -373,7 +373,7 @@ impl Cleaning {
                 record.offset >= at
             }
         });
-        newest && (record.value.is_some() || !expired)
+        newest && (record.value_bytes.is_some() || !expired)
     }
 
     /// Makes the new segment whole, unless it says what the old one does.
@@ -481,10 +481,10 @@ fn note_batch(
         }
         false if transactions.on_batch(header) || header.next_offset() <= first_dirty => None,
         // One that does not unpack stays whole, and so does what its keys had before.
-        false => batch.records(MAX_BATCH_BYTES).ok(),
+        false => batch.records(MAX_DECOMPRESSED_BYTES).ok(),
     };
     if let Some(mut records) = readable {
-        while let Ok(Some(record)) = records.next_record() {
+        while let Ok(Some(record)) = records.next_summary() {
             let Some(key) = record.key.filter(|_| record.offset >= first_dirty) else {
                 continue;
             };

@@ -19,14 +19,12 @@ pub enum Codec {
     Zstd,
 }
 
-/// Largest window a zstd frame is given, as a power of two: 8 MiB, enough for levels up to 19.
-const MAX_ZSTD_WINDOW_LOG: u32 = 23;
+/// Largest window a zstd frame may ask for, as a power of two: the 128 MiB of level 22. The decoder reserves the window
+/// at once, but uses only as much of it as it has decompressed, so the caller's limit bounds the memory in use.
+const MAX_ZSTD_WINDOW_LOG: u32 = 27;
 
-/// Bytes a frame that asks for a larger window may unpack to: it is unpacked in one piece, without a window …
-const WINDOWLESS_BYTES: usize = 4 * 1024 * 1024;
-
-/// … or this many times its packed size, if that is more.
-const WINDOWLESS_EXPANSION: usize = 4;
+/// The kind of error with which a decoder refuses a block that is larger than its caller's limit.
+pub(super) const OVER_LIMIT: io::ErrorKind = io::ErrorKind::FileTooLarge;
 
 /// Bytes per xerial snappy chunk this writer makes, as snappy-java does.
 const SNAPPY_CHUNK_BYTES: usize = 32 * 1024;
@@ -81,17 +79,17 @@ impl Codec {
         begins.then(|| packed.len().saturating_mul(expansion))
     }
 
-    /// A reader of the unpacked bytes.
-    pub(super) fn unpack<'a>(self, packed: &'a [u8]) -> io::Result<Box<dyn Read + 'a>> {
+    /// A reader of the unpacked bytes, for a caller that stops after `limit` of them.
+    pub(super) fn unpack<'a>(
+        self,
+        packed: &'a [u8],
+        limit: usize,
+    ) -> io::Result<Box<dyn Read + 'a>> {
         Ok(match self {
             Codec::None => Box::new(packed),
             Codec::Gzip => Box::new(flate2::bufread::MultiGzDecoder::new(packed)),
-            Codec::Snappy => Box::new(SnappyReader::new(packed)),
+            Codec::Snappy => Box::new(SnappyReader::new(packed, limit)),
             Codec::Lz4 => Box::new(Lz4FrameReader::new(packed)?),
-            Codec::Zstd if zstd_window_log(packed) > MAX_ZSTD_WINDOW_LOG => {
-                let most = WINDOWLESS_BYTES.max(packed.len().saturating_mul(WINDOWLESS_EXPANSION));
-                Box::new(io::Cursor::new(zstd::bulk::decompress(packed, most)?))
-            }
             Codec::Zstd => {
                 let mut decoder = zstd::stream::read::Decoder::with_buffer(packed)?;
                 decoder.window_log_max(MAX_ZSTD_WINDOW_LOG)?;
@@ -149,19 +147,6 @@ fn is_zstd(packed: &[u8]) -> bool {
         u32::from_le_bytes(*magic),
         0xfd2f_b528 | 0x184d_2a50..=0x184d_2a5f
     )
-}
-
-/// The window the first zstd frame asks for, as a power of two; 0 if its content is smaller than one, or
-/// if this is no such frame (RFC 8878, 3.1.1.1).
-fn zstd_window_log(packed: &[u8]) -> u32 {
-    const MAGIC: [u8; 4] = 0xfd2f_b528u32.to_le_bytes();
-    const SINGLE_SEGMENT: u8 = 1 << 5;
-    match packed.strip_prefix(&MAGIC) {
-        Some([descriptor, window, ..]) if descriptor & SINGLE_SEGMENT == 0 => {
-            10 + u32::from(window >> 3)
-        }
-        _ => 0,
-    }
 }
 
 /// Writes the framing that the Java client reads and writes (raw snappy has none).

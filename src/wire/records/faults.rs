@@ -5,7 +5,7 @@ use std::fmt;
 use thiserror::Error;
 
 use super::latest::NO_TIMESTAMP;
-use super::{BatchHeader, CheckBudget, ProducedRules, Record, Refusal};
+use super::{BatchHeader, CheckBudget, ProducedRules, RecordSummary, Refusal};
 use crate::wire::ErrorCode;
 
 /// Why a topic cannot take one record.
@@ -76,7 +76,7 @@ impl ProducedRules {
     pub(super) fn fault_of(
         &self,
         header: &BatchHeader,
-        record: &Record<'_>,
+        record: &RecordSummary<'_>,
     ) -> Option<RecordFault> {
         if self.keys_required && record.key.is_none() {
             return Some(RecordFault::KeyMissing);

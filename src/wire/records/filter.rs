@@ -7,7 +7,7 @@
 use bytes::{Bytes, BytesMut};
 
 use super::latest::NO_TIMESTAMP;
-use super::{BatchError, BatchHeader, BatchView, Record};
+use super::{BatchError, BatchHeader, BatchView, RecordSummary};
 use crate::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
 /// What a filter left of a batch.
@@ -36,15 +36,15 @@ pub fn filtered(
     batch: &BatchView<'_>,
     horizon: Horizon,
     unpack_bytes: usize,
-    mut keep: impl FnMut(&Record<'_>) -> bool,
+    mut keep: impl FnMut(&RecordSummary<'_>) -> bool,
 ) -> Result<Filtered, BatchError> {
     let header = batch.header();
     let mut stays = Vec::new();
     let mut tombstones = false;
     let mut records = batch.records(unpack_bytes)?;
-    while let Some(record) = records.next_record()? {
+    while let Some(record) = records.next_summary()? {
         let kept = keep(&record);
-        tombstones |= kept && record.value.is_none();
+        tombstones |= kept && record.value_bytes.is_none();
         stays.push(kept);
     }
     let kept = stays.iter().filter(|stays| **stays).count();
@@ -77,9 +77,10 @@ fn rewritten(
     let mut latest_ms = NO_TIMESTAMP;
     header.record_count = 0;
     let mut records = batch.records(unpack_bytes)?;
-    let mut stays = stays.iter();
-    while let Some(record) = records.next_record()? {
-        if stays.next() == Some(&true) {
+    for stays in stays {
+        if !stays {
+            records.next_summary()?;
+        } else if let Some(record) = records.next_record()? {
             record.put(&header, &mut plain);
             latest_ms = latest_ms.max(record.timestamp_ms);
             header.record_count += 1;

@@ -28,9 +28,9 @@ pub enum BatchError {
     UnknownCodec(i16),
     #[error("the records do not unpack as {0}")]
     Unpack(Codec),
-    #[error("the records expand to more than {limit} bytes")]
+    #[error("a compressed batch expands to more than the limit of {limit} bytes")]
     ExpandsTooMuch { limit: u64 },
-    #[error("a record of {bytes} bytes is larger than the {limit} this reader opens")]
+    #[error("a compressed record expands to {bytes} bytes, more than the limit of {limit} bytes")]
     RecordTooLarge { bytes: u64, limit: u64 },
     #[error("a number in a record is too long")]
     Varint,
@@ -48,6 +48,25 @@ pub enum BatchError {
     Crc,
     #[error("the batch is too large to be written")]
     TooLargeToWrite,
+}
+
+impl BatchError {
+    /// Whether the reader stopped at its limit. The batch may well be intact.
+    pub(crate) fn is_over_limit(self) -> bool {
+        matches!(
+            self,
+            BatchError::ExpandsTooMuch { .. } | BatchError::RecordTooLarge { .. }
+        )
+    }
+
+    /// The name under which a reader of a topic reports the error.
+    pub(crate) fn failure_name(self) -> &'static str {
+        if self.is_over_limit() {
+            "TOO_LARGE"
+        } else {
+            "CORRUPT_MESSAGE (2)"
+        }
+    }
 }
 
 /// A record batch's header, decoded.
@@ -167,11 +186,23 @@ impl BatchHeader {
 
     /// Offset of the last record the batch was made with (compaction may have removed it since).
     pub fn last_offset(&self) -> Offset {
-        Offset(
-            self.base_offset
-                .0
-                .wrapping_add(i64::from(self.last_offset_delta)),
-        )
+        self.offset_at(self.last_offset_delta)
+    }
+
+    /// The offset of a record with this offset delta.
+    #[inline(always)]
+    pub(super) fn offset_at(&self, delta: i32) -> Offset {
+        Offset(self.base_offset.0.wrapping_add(i64::from(delta)))
+    }
+
+    /// The timestamp of a record with this timestamp delta.
+    #[inline(always)]
+    pub(super) fn timestamp_at(&self, delta_ms: i64) -> i64 {
+        if self.is_log_append_time() {
+            self.max_timestamp_ms
+        } else {
+            self.base_timestamp_ms.wrapping_add(delta_ms)
+        }
     }
 
     /// The offset after the batch's last one.

@@ -42,7 +42,7 @@ impl BatchView<'_> {
         let allowed = std::mem::take(unpack_bytes);
         let mut records = self.records(allowed).ok().filter(|_| allowed > 0)?;
         let mut latest = NO_TIMESTAMP;
-        while let Some(record) = records.next_record().ok()? {
+        while let Some(record) = records.next_summary().ok()? {
             latest = latest.max(record.timestamp_ms);
         }
         let used = usize::try_from(records.uncompressed_bytes(0)).unwrap_or(allowed);

@@ -7,6 +7,7 @@
 
 mod build;
 mod codec;
+mod decompressor;
 mod faults;
 mod filter;
 mod header;
@@ -29,7 +30,10 @@ pub use filter::{Filtered, Horizon, begin_filler_at, emptied, filler, filtered};
 pub use header::{BatchError, BatchHeader};
 pub use latest::with_latest_timestamp;
 pub use marker::EndMarker;
-pub use record::{ControlType, HeaderSlice, OwnedRecord, Record, RecordHeaders, Records};
+pub use record::{
+    ControlType, HeaderSlice, MAX_DECOMPRESSED_BYTES, OwnedRecord, Record, RecordHeaders,
+    RecordSummary, Records,
+};
 pub use repack::{Packing, repacked};
 pub use validate::{
     CheckBudget, ProducedRules, Refusal, only_batch, set_base, set_log_append_time, set_producer,

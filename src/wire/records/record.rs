@@ -1,26 +1,17 @@
 //! Records, read one after another from a batch's bytes.
 //!
-//! Compressed records pass through a buffer that holds one of them at a time, so a batch that expands to
-//! gigabytes costs its reader a decoder's window and its largest record, and ends at the caller's limit.
-
-use std::io::Read;
+//! Compressed records are read one at a time (`decompressor`), so a batch that expands to gigabytes costs its reader a
+//! decoder's window and its largest record, and ends at the caller's limit. A [`RecordSummary`] costs only the key.
 
 use super::build::{nullable_bytes, put_nullable};
-use super::varint::{MAX_VARLONG_BYTES, put_varlong, take_varint, take_varlong, varlong_bytes};
+use super::decompressor::RecordDecompressor;
+use super::varint::{put_varlong, take_varint, take_varlong, varlong_bytes};
 use super::{BatchError, BatchHeader, Codec};
 use crate::ids::Offset;
 
-/// Bytes taken from a decoder at a time.
-const CHUNK_BYTES: usize = 16 * 1024;
-
-/// A single compressed record may take this many bytes …
-const RECORD_BYTES: u64 = 4 * 1024 * 1024;
-
-/// … or this many times what the whole batch takes compressed, if that is more.
-const RECORD_EXPANSION: u64 = 4;
-
-/// The buffer of a large record grows by this factor as its bytes come, never on its word alone.
-const BUFFER_GROWTH: usize = 4;
+/// The records of one compressed batch may have this many bytes once they are decompressed, wherever klar has to read
+/// them. It is above the 100 MiB that Kafka allows a whole request by default.
+pub const MAX_DECOMPRESSED_BYTES: usize = 128 * 1024 * 1024;
 
 /// A record header's key and value. Keys repeat and need not be UTF-8.
 pub type HeaderSlice<'a> = (&'a [u8], Option<&'a [u8]>);
@@ -38,6 +29,24 @@ pub struct Record<'a> {
     pub bytes: usize,
     header_count: i32,
     headers: &'a [u8],
+}
+
+/// A record without its value and headers, which are not held in memory to read this.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RecordSummary<'a> {
+    pub offset: Offset,
+    pub timestamp_ms: i64,
+    pub key: Option<&'a [u8]>,
+    /// The length of the value; `None` is a tombstone.
+    pub value_bytes: Option<usize>,
+}
+
+impl RecordSummary<'_> {
+    /// What the record says if its batch is a control batch. `None` when its key is not a control key.
+    pub fn control_type(&self) -> Option<ControlType> {
+        let [_, _, number @ ..] = *self.key?.first_chunk::<4>()?;
+        Some(ControlType::from_number(i16::from_be_bytes(number)))
+    }
 }
 
 /// One record on its own.
@@ -111,8 +120,17 @@ impl<'a> Record<'a> {
 
     /// What the record says if its batch is a control batch. `None` when its key is not a control key.
     pub fn control_type(&self) -> Option<ControlType> {
-        let [_, _, number @ ..] = *self.key?.first_chunk::<4>()?;
-        Some(ControlType::from_number(i16::from_be_bytes(number)))
+        self.summary().control_type()
+    }
+
+    #[inline(always)]
+    pub(crate) fn summary(&self) -> RecordSummary<'a> {
+        RecordSummary {
+            offset: self.offset,
+            timestamp_ms: self.timestamp_ms,
+            key: self.key,
+            value_bytes: self.value.map(<[u8]>::len),
+        }
     }
 
     /// A copy that outlives the batch.
@@ -153,7 +171,11 @@ impl<'a> Record<'a> {
 
     /// Reads a record's fields from `body`, which is all that its length field counts.
     #[inline(always)]
-    fn parse(mut body: &'a [u8], bytes: usize, batch: &BatchHeader) -> Result<Self, BatchError> {
+    pub(super) fn parse(
+        mut body: &'a [u8],
+        bytes: usize,
+        batch: &BatchHeader,
+    ) -> Result<Self, BatchError> {
         let rest = &mut body;
         take_bytes(rest, 1)?;
         let timestamp_delta = take_varlong(rest)?;
@@ -166,14 +188,9 @@ impl<'a> Record<'a> {
         if !rest.is_empty() {
             return Err(BatchError::RecordExcess);
         }
-        let timestamp_ms = if batch.is_log_append_time() {
-            batch.max_timestamp_ms
-        } else {
-            batch.base_timestamp_ms.wrapping_add(timestamp_delta)
-        };
         Ok(Record {
-            offset: Offset(batch.base_offset.0.wrapping_add(i64::from(offset_delta))),
-            timestamp_ms,
+            offset: batch.offset_at(offset_delta),
+            timestamp_ms: batch.timestamp_at(timestamp_delta),
             key,
             value,
             bytes,
@@ -253,7 +270,7 @@ pub struct Records<'a> {
 
 enum Source<'a> {
     Plain(&'a [u8]),
-    Packed(Unpacker<'a>),
+    Packed(RecordDecompressor<'a>),
 }
 
 impl<'a> Records<'a> {
@@ -267,7 +284,7 @@ impl<'a> Records<'a> {
     ) -> Result<Records<'a>, BatchError> {
         let source = match batch.codec()? {
             Codec::None => Source::Plain(body),
-            codec => Source::Packed(Unpacker::new(codec, body, limit as u64)?),
+            codec => Source::Packed(RecordDecompressor::new(codec, body, limit)?),
         };
         Ok(Records {
             batch,
@@ -278,6 +295,37 @@ impl<'a> Records<'a> {
 
     /// The next record; `None` after the last one. After an error there is nothing more to read.
     pub fn next_record(&mut self) -> Result<Option<Record<'_>>, BatchError> {
+        if !self.count_off()? {
+            return Ok(None);
+        }
+        let record = match &mut self.source {
+            Source::Plain(rest) => take_record(rest, &self.batch),
+            Source::Packed(decompressor) => decompressor.next_record(&self.batch),
+        };
+        if record.is_err() {
+            self.left = Self::ENDED;
+        }
+        record.map(Some)
+    }
+
+    /// As [`Self::next_record`], for callers that need neither the value nor the headers.
+    pub fn next_summary(&mut self) -> Result<Option<RecordSummary<'_>>, BatchError> {
+        if !self.count_off()? {
+            return Ok(None);
+        }
+        let summary = match &mut self.source {
+            Source::Plain(rest) => take_record(rest, &self.batch).map(|record| record.summary()),
+            Source::Packed(decompressor) => decompressor.next_summary(&self.batch),
+        };
+        if summary.is_err() {
+            self.left = Self::ENDED;
+        }
+        summary.map(Some)
+    }
+
+    /// Counts one record as read; false if none is left.
+    #[inline]
+    fn count_off(&mut self) -> Result<bool, BatchError> {
         if self.left == 0 {
             self.left = Self::ENDED;
             if !self.source.is_empty()? {
@@ -285,18 +333,10 @@ impl<'a> Records<'a> {
             }
         }
         if self.left < 0 {
-            return Ok(None);
+            return Ok(false);
         }
         self.left -= 1;
-        let batch = &self.batch;
-        let record = match &mut self.source {
-            Source::Plain(rest) => take_record(rest, batch),
-            Source::Packed(unpacker) => unpacker.next_record(batch),
-        };
-        if record.is_err() {
-            self.left = Self::ENDED;
-        }
-        record.map(Some)
+        Ok(true)
     }
 
     /// Passes each remaining record to `look`, until one cannot be read or `look` fails.
@@ -305,17 +345,17 @@ impl<'a> Records<'a> {
     /// record for each of them doubled the broker's own work on small records.
     pub(super) fn try_for_each(
         &mut self,
-        mut look: impl FnMut(&Record<'_>) -> Result<(), BatchError>,
+        mut look: impl FnMut(&RecordSummary<'_>) -> Result<(), BatchError>,
     ) -> Result<(), BatchError> {
         if let Source::Plain(mut rest) = self.source
             && self.left > 0
         {
             for _ in 0..std::mem::replace(&mut self.left, Self::ENDED) {
-                look(&take_record(&mut rest, &self.batch)?)?;
+                look(&take_record(&mut rest, &self.batch)?.summary())?;
             }
             (self.source, self.left) = (Source::Plain(rest), 0);
         }
-        while let Some(record) = self.next_record()? {
+        while let Some(record) = self.next_summary()? {
             look(&record)?;
         }
         Ok(())
@@ -325,7 +365,7 @@ impl<'a> Records<'a> {
     pub fn uncompressed_bytes(&self, whole_body: usize) -> u64 {
         match &self.source {
             Source::Plain(rest) => (whole_body - rest.len()) as u64,
-            Source::Packed(unpacker) => unpacker.given,
+            Source::Packed(decompressor) => decompressor.consumed_bytes(),
         }
     }
 }
@@ -334,7 +374,7 @@ impl Source<'_> {
     fn is_empty(&mut self) -> Result<bool, BatchError> {
         match self {
             Source::Plain(rest) => Ok(rest.is_empty()),
-            Source::Packed(unpacker) => Ok(unpacker.fill(1)?.is_empty()),
+            Source::Packed(decompressor) => decompressor.is_empty(),
         }
     }
 }
@@ -345,88 +385,4 @@ fn take_record<'a>(rest: &mut &'a [u8], batch: &BatchHeader) -> Result<Record<'a
     let length = usize::try_from(take_varint(rest)?).map_err(|_| BatchError::RecordLength)?;
     let body = take_bytes(rest, length)?;
     Record::parse(body, before - rest.len(), batch)
-}
-
-/// A decoder and a buffer with the bytes that came out of it and were not given on yet.
-struct Unpacker<'a> {
-    codec: Codec,
-    reader: Box<dyn Read + 'a>,
-    buffer: Vec<u8>,
-    /// Where in `buffer` the next record begins.
-    start: usize,
-    /// Bytes given on so far.
-    given: u64,
-    limit: u64,
-    record_limit: u64,
-    ended: bool,
-}
-
-impl<'a> Unpacker<'a> {
-    fn new(codec: Codec, packed: &'a [u8], limit: u64) -> Result<Unpacker<'a>, BatchError> {
-        let reader = codec
-            .unpack(packed)
-            .map_err(|_| BatchError::Unpack(codec))?;
-        let record_limit = RECORD_BYTES.max((packed.len() as u64).saturating_mul(RECORD_EXPANSION));
-        Ok(Unpacker {
-            codec,
-            reader,
-            buffer: Vec::new(),
-            start: 0,
-            given: 0,
-            limit,
-            record_limit,
-            ended: false,
-        })
-    }
-
-    fn next_record(&mut self, batch: &BatchHeader) -> Result<Record<'_>, BatchError> {
-        let mut head = self.fill(MAX_VARLONG_BYTES)?;
-        let available = head.len();
-        let length = take_varint(&mut head)?;
-        let length_bytes = available - head.len();
-        let length = usize::try_from(length).map_err(|_| BatchError::RecordLength)?;
-        let total = length_bytes + length;
-        if total as u64 > self.record_limit {
-            return Err(BatchError::RecordTooLarge {
-                bytes: total as u64,
-                limit: self.record_limit,
-            });
-        }
-        if self.fill(total)?.len() < total {
-            return Err(BatchError::RecordCut);
-        }
-        let from = self.start;
-        self.start += total;
-        self.given += total as u64;
-        Record::parse(
-            &self.buffer[from + length_bytes..from + total],
-            total,
-            batch,
-        )
-    }
-
-    /// Brings at least `wanted` bytes into the buffer unless the input ends before; returns what is there.
-    fn fill(&mut self, wanted: usize) -> Result<&[u8], BatchError> {
-        if self.buffer.len() - self.start < wanted && self.start > 0 {
-            self.buffer.drain(..self.start);
-            self.start = 0;
-        }
-        while self.buffer.len() - self.start < wanted && !self.ended {
-            let kept = self.buffer.len();
-            if self.buffer.capacity() < kept + CHUNK_BYTES {
-                let enough = self.start + wanted + CHUNK_BYTES;
-                let room = enough.min(kept * BUFFER_GROWTH).max(kept + CHUNK_BYTES);
-                self.buffer.reserve_exact(room - kept);
-            }
-            self.buffer.resize(kept + CHUNK_BYTES, 0);
-            let read = self.reader.read(&mut self.buffer[kept..]);
-            let read = read.map_err(|_| BatchError::Unpack(self.codec));
-            self.buffer.truncate(kept + *read.as_ref().unwrap_or(&0));
-            self.ended = read? == 0;
-            if self.given + (self.buffer.len() - self.start) as u64 > self.limit {
-                return Err(BatchError::ExpandsTooMuch { limit: self.limit });
-            }
-        }
-        Ok(&self.buffer[self.start..])
-    }
 }

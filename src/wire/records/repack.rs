@@ -6,6 +6,7 @@ use std::io::Read;
 
 use bytes::Bytes;
 
+use super::codec::OVER_LIMIT;
 use super::validate::{FAILED_BATCH_BYTES, walk};
 use super::{BatchError, BatchHeader, BatchView, CheckBudget, Codec, Records, Refusal};
 
@@ -72,12 +73,15 @@ fn unpacked(
         return Ok(None);
     }
     let mut plain = Vec::new();
-    let unpacker = codec.unpack(body);
+    let unpacker = codec.unpack(body, limit);
     let read = unpacker.and_then(|packed| packed.take(limit as u64 + 1).read_to_end(&mut plain));
     let failed = if read.is_err() { FAILED_BATCH_BYTES } else { 0 };
     budget.repack_bytes = limit.saturating_sub(plain.len().saturating_add(failed));
-    read.map_err(|_| Refusal::Corrupt(BatchError::Unpack(codec)))?;
-    Ok((plain.len() <= limit).then_some(plain))
+    match read {
+        Ok(_) => Ok((plain.len() <= limit).then_some(plain)),
+        Err(error) if error.kind() == OVER_LIMIT => Ok(None),
+        Err(_) => Err(Refusal::Corrupt(BatchError::Unpack(codec))),
+    }
 }
 
 #[cfg(test)]

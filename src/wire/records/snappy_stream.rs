@@ -1,9 +1,11 @@
 //! Snappy as Kafka clients write it: raw (librdkafka, Go) or in xerial frames (Java), distinguished by the first bytes.
 //!
 //! A frame is unpacked chunk by chunk. A chunk's declared size is believed only as far as snappy could
-//! possibly have packed it. A raw block cannot be unpacked in parts, so one that expands wildly is refused.
+//! possibly have packed it. A raw block cannot be unpacked in parts, so one above the caller's limit is refused.
 
 use std::io::{self, Read};
+
+use super::codec::OVER_LIMIT;
 
 /// What xerial framing begins with; two version numbers follow.
 pub const XERIAL_MAGIC: [u8; 8] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];
@@ -14,27 +16,26 @@ const XERIAL_HEADER_BYTES: usize = 16;
 /// Most bytes one byte of snappy can stand for: a 3-byte copy makes 64.
 const MAX_EXPANSION: usize = 22;
 
-/// A block may expand by this factor beyond [`FREE_BLOCK_BYTES`].
-const MAX_LARGE_BLOCK_EXPANSION: usize = 4;
-
-/// Bytes a block may expand to whatever its size.
+/// Bytes a block may expand to whatever the limit, so that a caller can read the first records of it.
 const FREE_BLOCK_BYTES: usize = 4 * 1024 * 1024;
 
 /// Unpacks either form.
 pub struct SnappyReader<'a> {
     packed: &'a [u8],
     framed: bool,
+    max_block_bytes: usize,
     block: Vec<u8>,
     given: usize,
 }
 
 impl<'a> SnappyReader<'a> {
-    pub fn new(packed: &'a [u8]) -> SnappyReader<'a> {
+    pub fn new(packed: &'a [u8], limit: usize) -> SnappyReader<'a> {
         let framed =
             packed.len() >= XERIAL_HEADER_BYTES && packed[..XERIAL_MAGIC.len()] == XERIAL_MAGIC;
         SnappyReader {
             packed,
             framed,
+            max_block_bytes: limit.max(FREE_BLOCK_BYTES),
             block: Vec::new(),
             given: 0,
         }
@@ -72,14 +73,19 @@ impl<'a> SnappyReader<'a> {
     fn unpack(&mut self, block: &[u8]) -> io::Result<()> {
         let declared = snap::raw::decompress_len(block)?;
         let possible = block.len().saturating_mul(MAX_EXPANSION);
-        let accepted = FREE_BLOCK_BYTES.max(block.len().saturating_mul(MAX_LARGE_BLOCK_EXPANSION));
-        if declared > possible || declared > accepted {
+        if declared > possible {
             return Err(invalid("a snappy block declares too much"));
         }
+        if declared > self.max_block_bytes {
+            return Err(OVER_LIMIT.into());
+        }
+        // Growing by doubling could reserve twice the limit.
+        self.block.clear();
+        self.block.reserve_exact(declared);
+        self.given = 0;
         self.block.resize(declared, 0);
         let written = snap::raw::Decoder::new().decompress(block, &mut self.block)?;
         self.block.truncate(written);
-        self.given = 0;
         Ok(())
     }
 }

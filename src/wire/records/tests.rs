@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
-const LIMIT: usize = 64 * 1024 * 1024;
+const LIMIT: usize = MAX_DECOMPRESSED_BYTES;
 
 const RULES: ProducedRules = ProducedRules {
     max_batch_bytes: 1024 * 1024,
@@ -380,7 +380,7 @@ fn the_batches_of_one_request_share_what_may_be_unpacked() {
     };
     let mut budget = CheckBudget::default();
     let check = |batch: &[u8], budget: &mut CheckBudget| validate_within(batch, &rules, budget);
-    let large = bomb(Codec::Gzip, 20 << 20);
+    let large = bomb(Codec::Zstd, 80 << 20);
     assert!(check(&large, &mut budget).is_ok());
     let refused = check(&large, &mut budget).unwrap_err();
     assert_eq!(refused, Refusal::UnpacksTooMuch);
@@ -410,7 +410,7 @@ fn batches_that_do_not_unpack_use_the_budget_up() {
         Err(Refusal::Corrupt(_))
     ) {
         failed += 1;
-        assert!(failed < 20);
+        assert!(failed <= MAX_DECOMPRESSED_BYTES / super::validate::FAILED_BATCH_BYTES);
     }
     assert!(failed > 1);
 }
@@ -613,5 +613,78 @@ fn a_packed_record_that_declares_gigabytes_is_refused_before_it_is_read() {
             read_all(&forge(codec, 1, &packed)),
             Err(BatchError::RecordTooLarge { .. })
         ));
+    }
+}
+
+/// Every way in which clients compress: librdkafka writes raw snappy, and zstd's level 22 asks for a window of 128 MiB.
+fn compressed_in_every_way(count: i32, body: &[u8]) -> Vec<Vec<u8>> {
+    use std::io::Write as _;
+    let mut all = Vec::new();
+    for codec in [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd] {
+        let mut packed = Vec::new();
+        codec.pack(body, &mut packed).unwrap();
+        all.push(forge(codec, count, &packed));
+    }
+    let raw = snap::raw::Encoder::new().compress_vec(body).unwrap();
+    all.push(forge(Codec::Snappy, count, &raw));
+    let mut wide = zstd::stream::write::Encoder::new(Vec::new(), 1).unwrap();
+    wide.window_log(27).unwrap();
+    wide.write_all(body).unwrap();
+    all.push(forge(Codec::Zstd, count, &wide.finish().unwrap()));
+    all
+}
+
+#[test]
+fn a_large_record_that_compresses_well_is_accepted_and_read_up_to_the_limit() {
+    let mut records = some_records(3);
+    records[1].value = Some(b"a line of text\n".repeat(600_000));
+    let plain = build(Codec::None, &records);
+    let compacted = ProducedRules {
+        keys_required: true,
+        ..RULES
+    };
+    for batch in compressed_in_every_way(3, &plain[BatchHeader::BYTES..]) {
+        validate_produced(&batch, &compacted).unwrap();
+        assert!(read_all(&batch).unwrap()[1].value == records[1].value);
+        let mut limited = BatchView::first(&batch)
+            .unwrap()
+            .records(5_000_000)
+            .unwrap();
+        let error = std::iter::repeat_with(|| limited.next_record().err()).take(3);
+        let error = error.flatten().next().unwrap();
+        assert!(error.to_string().ends_with("the limit of 5000000 bytes"));
+        assert_eq!(error.failure_name(), "TOO_LARGE");
+    }
+}
+
+/// The summary of a large record has its own parser, which must agree with that of whole records, on damage too.
+#[test]
+fn a_streamed_summary_agrees_with_the_whole_record() {
+    let mut records = some_records(2);
+    records[0].value = Some(vec![0; 70_000]);
+    records[0].headers = vec![(b"h".to_vec(), None), (Vec::new(), Some(b"v".to_vec()))];
+    let mut tombstone = records.clone();
+    tombstone[0].key = tombstone[0].value.take();
+    for records in [records, tombstone] {
+        let plain = build(Codec::None, &records);
+        let body = &plain[BatchHeader::BYTES..];
+        let fields = (0..30).chain(70_000..body.len());
+        for (at, flip) in fields.flat_map(|at| [0, 1, 2, 0x80].map(|flip| (at, flip))) {
+            let mut body = body.to_vec();
+            body[at] ^= flip;
+            let mut packed = Vec::new();
+            Codec::Zstd.pack(&body, &mut packed).unwrap();
+            let batch = forge(Codec::Zstd, 2, &packed);
+            let view = BatchView::first(&batch).unwrap();
+            let (mut whole, mut streamed) =
+                (view.records(LIMIT).unwrap(), view.records(LIMIT).unwrap());
+            for _ in 0..3 {
+                let expected = whole.next_record().map(|record| Some(record?.summary()));
+                assert!(
+                    streamed.next_summary().ok() == expected.ok(),
+                    "byte {at} ^ {flip}"
+                );
+            }
+        }
     }
 }

@@ -9,7 +9,9 @@ use thiserror::Error;
 
 use super::faults::Faults;
 use super::latest::NO_TIMESTAMP;
-use super::{BatchError, BatchHeader, BatchView, Codec, Record, Records};
+use super::{
+    BatchError, BatchHeader, BatchView, Codec, MAX_DECOMPRESSED_BYTES, RecordSummary, Records,
+};
 use crate::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use crate::wire::ErrorCode;
 
@@ -28,7 +30,7 @@ pub struct ProducedRules {
 const MAX_NAMED_RECORDS: usize = 100;
 
 /// Bytes the compressed batches of one request may expand to while they are checked: what can be unpacked without
-/// other clients noticing.
+/// other clients noticing. Where keys must be checked, the limit is [`MAX_DECOMPRESSED_BYTES`].
 const MAX_UNPACKED_BYTES: usize = 32 * 1024 * 1024;
 
 /// What a batch that does not unpack is charged beyond the records it gave: its decoder may have made this
@@ -41,7 +43,8 @@ const MIN_RECORD_BYTES: usize = 7;
 /// What checking the batches of one request may still cost.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CheckBudget {
-    unpack_bytes: usize,
+    /// What the compressed batches have expanded to so far.
+    unpacked_bytes: usize,
     /// Uncompressed bytes that may still get another codec.
     pub(super) repack_bytes: usize,
     pub(super) named_records: usize,
@@ -50,7 +53,7 @@ pub struct CheckBudget {
 impl Default for CheckBudget {
     fn default() -> CheckBudget {
         CheckBudget {
-            unpack_bytes: MAX_UNPACKED_BYTES,
+            unpacked_bytes: 0,
             repack_bytes: super::repack::MAX_REPACKED_BYTES,
             named_records: MAX_NAMED_RECORDS,
         }
@@ -69,7 +72,7 @@ pub enum Refusal {
     #[error("compression type {0} does not exist")]
     UnknownCodec(i16),
     #[error(
-        "looking for its keys would unpack more than the {MAX_UNPACKED_BYTES} bytes that one request may"
+        "the compressed batches of the request expand to more than {MAX_DECOMPRESSED_BYTES} bytes, the limit for compacted topics"
     )]
     UnpacksTooMuch,
     /// Some of them, for `record_errors`.
@@ -178,7 +181,7 @@ fn check_header(header: &BatchHeader) -> Result<(), Refusal> {
 /// Walks over the records, whose offset deltas must count up, and returns the latest timestamp.
 pub(super) fn walk(
     records: &mut Records<'_>,
-    mut look: impl FnMut(i32, &Record<'_>),
+    mut look: impl FnMut(i32, &RecordSummary<'_>),
 ) -> Result<i64, BatchError> {
     let mut latest_ms = NO_TIMESTAMP;
     let mut index = 0;
@@ -218,8 +221,14 @@ fn check_records(
 ) -> Result<i64, Refusal> {
     let (header, body) = (batch.header(), batch.body().len());
     let packed = header.codec() != Ok(Codec::None);
-    let mut records = match batch.records(budget.unpack_bytes) {
-        _ if packed && budget.unpack_bytes == 0 => {
+    let limit = if rules.keys_required {
+        MAX_DECOMPRESSED_BYTES
+    } else {
+        MAX_UNPACKED_BYTES
+    };
+    let limit = limit.saturating_sub(budget.unpacked_bytes);
+    let mut records = match batch.records(limit) {
+        _ if packed && limit == 0 => {
             return if rules.keys_required {
                 Err(Refusal::UnpacksTooMuch)
             } else {
@@ -246,11 +255,7 @@ fn check_records(
         Err(error) => error,
     };
     let refusal = budget.failed(error, records.uncompressed_bytes(body));
-    let too_much = matches!(
-        error,
-        BatchError::ExpandsTooMuch { .. } | BatchError::RecordTooLarge { .. }
-    );
-    if !too_much || rules.keys_required {
+    if !error.is_over_limit() || rules.keys_required {
         return Err(refusal);
     }
     faults.refused()?;
@@ -260,15 +265,16 @@ fn check_records(
 impl CheckBudget {
     fn charge(&mut self, bytes: u64) {
         let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
-        self.unpack_bytes = self.unpack_bytes.saturating_sub(bytes);
+        self.unpacked_bytes = self.unpacked_bytes.saturating_add(bytes);
     }
 
     /// The refusal of a batch that went wrong after `bytes` of records.
     fn failed(&mut self, error: BatchError, bytes: u64) -> Refusal {
         self.charge(bytes.saturating_add(FAILED_BATCH_BYTES as u64));
-        match error {
-            BatchError::ExpandsTooMuch { .. } => Refusal::UnpacksTooMuch,
-            error => Refusal::Corrupt(error),
+        if error.is_over_limit() {
+            Refusal::UnpacksTooMuch
+        } else {
+            Refusal::Corrupt(error)
         }
     }
 }
