@@ -3,7 +3,7 @@
 //! In reading order: `disk` (files, memory, failures), `format` (the checksummed envelope of klar's own files),
 //! `offset_index` and `time_index`, `scan` (which bytes of a segment are valid), `segment`, `tail` (the newest batches,
 //! still in memory), `epochs`, `producers`, `transactions` and `aborted` (what a log knows besides records), `log` with
-//! `append`, `read`, `times`, `ages`, `recovery`, `retention` and `sync`, `cleaner` (compaction), then `broker_dir` (lock,
+//! `append`, `read`, `consumer_read`, `times`, `ages`, `recovery`, `retention` and `sync`, `cleaner` (compaction), then `broker_dir` (lock,
 //! identity, checkpoints) and `dump`. docs/storage.md draws every file.
 //!
 //! A log belongs to one thread and blocks only in short calls; it never calls `fsync` on the append path.
@@ -15,6 +15,7 @@ mod beside;
 mod broker_dir;
 mod cleaner;
 mod config;
+mod consumer_read;
 mod disk;
 mod dump;
 mod epochs;
@@ -51,6 +52,7 @@ pub use beside::{metadata_snapshot_id, metadata_snapshot_name};
 pub use broker_dir::{BrokerDir, DirLock, Identity, LastRun, recovery_points};
 pub use cleaner::{Cleanable, Cleaning, CleaningRules, CleaningTally};
 pub use config::{Compaction, LogConfig, TimestampType};
+pub use consumer_read::{ConsumerBatches, ConsumerRead};
 pub use disk::{
     Disk, Entry, FailingDisk, Fault, FaultPlan, LostTail, MemoryDisk, MemoryFiles, Operation,
     RealDisk, Room, SyncMarks, Synced, Unsynced, WatchedDisk, sync_paths,

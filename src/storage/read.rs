@@ -73,31 +73,14 @@ impl Log {
         if let Some(found) = self.read_tail(want) {
             return Ok(found);
         }
-        self.read_files(disk, want)
-    }
-
-    /// Batches of one segment, and of the next ones as long as no record is among them: some clients take an answer
-    /// without records for one that was cut too short.
-    fn read_files(&mut self, disk: &mut dyn Disk, mut want: Want) -> Result<Vec<Bytes>, ReadError> {
-        let mut found = Vec::new();
-        loop {
-            // A segment may end before the next one's first offset only where damage was found.
-            let holds = |n: &usize| self.segments[*n].facts.end > want.from;
-            let Some(n) = (self.segment_of(want.from)..self.segments.len()).find(holds) else {
-                return Ok(found);
-            };
-            let bytes = match self.read_segment(disk, n, want) {
-                Ok(Piece::Bytes(bytes)) => bytes,
-                Err(error) if found.is_empty() => return Err(error),
-                Ok(Piece::Nothing | Piece::Unsound) | Err(_) => return Ok(found),
-            };
-            let end = end_without_records(&bytes);
-            want.max_bytes = want.max_bytes.saturating_sub(bytes.len());
-            found.push(bytes);
-            match end {
-                Some(end) if end < want.below && self.check_damage(end).is_ok() => want.from = end,
-                _ => return Ok(found),
-            }
+        // A segment may end before the next one's first offset only where damage was found.
+        let holds = |n: &usize| self.segments[*n].facts.end > from;
+        let Some(n) = (self.segment_of(from)..self.segments.len()).find(holds) else {
+            return Ok(Vec::new());
+        };
+        match self.read_segment(disk, n, want)? {
+            Piece::Bytes(bytes) => Ok(vec![bytes]),
+            Piece::Nothing | Piece::Unsound => Ok(Vec::new()),
         }
     }
 
@@ -353,19 +336,6 @@ fn piece_of(
         0 => Ok(Piece::Nothing),
         taken => Ok(Piece::Bytes(bytes.slice(..taken))),
     }
-}
-
-/// Where whole batches end, if none of them has a record.
-fn end_without_records(bytes: &[u8]) -> Option<Offset> {
-    let mut end = None;
-    for batch in batches(bytes) {
-        let header = *batch.ok()?.header();
-        if header.record_count > 0 {
-            return None;
-        }
-        end = Some(header.next_offset());
-    }
-    end
 }
 
 /// Position and header of the batch that holds `offset`; `None` if the way there is damaged.

@@ -102,8 +102,8 @@ fn push(builder: &mut BatchBuilder, record: &Value) {
     );
 }
 
-/// The batches in these bytes, field by field. Empty ones are left out: a cleaner writes them for offsets whose records are
-/// gone, and clients skip them.
+/// The batches in these bytes, field by field. Empty ones are left out: Apache Kafka serves some after compaction, klar
+/// none, and clients skip them.
 pub fn read(bytes: &[u8]) -> Value {
     klar::wire::records::batches(bytes)
         .filter(|found| {

@@ -2,13 +2,13 @@
 
 use bytes::Bytes;
 
-use klar::ids::{BrokerId, Offset, PartitionIndex};
+use klar::ids::{BrokerId, Offset, PartitionIndex, ProducerEpoch, ProducerId};
 use klar::inspect::{CleaningSnapshot, Durability, EventKind, Focus, RecordAnswer, RecordFocus};
 use klar::wire::messages::fetch::FetchResponse;
 use klar::wire::messages::offset_commit::OffsetCommitResponse;
 use klar::wire::messages::offset_fetch::OffsetFetchResponse;
 use klar::wire::messages::produce::ProduceResponse;
-use klar::wire::records::{BatchBuilder, batches};
+use klar::wire::records::{BatchBuilder, Codec, batches};
 
 use super::ask;
 use super::cluster::Cluster;
@@ -142,6 +142,62 @@ fn a_lane_and_a_record_that_are_watched_follow_the_cleaner() {
         picture.record.as_deref(),
         Some(RecordAnswer::Absent { .. })
     ));
+}
+
+#[test]
+fn a_large_record_stays_in_its_batch_and_is_shown_in_the_window() {
+    let mut rig = Rig::new();
+    rig.create("t", 1, &COMPACTED[..1]);
+    let value = b"0123456789".repeat(2_000_000);
+    let mut builder = BatchBuilder::new().codec(Codec::Zstd);
+    for key in [b"a", b"a", b"b"] {
+        builder.push(rig.now.as_ms(), Some(key), Some(&value), &[]);
+    }
+    let (connection, batch) = (rig.connect(), builder.build().unwrap());
+    assert_eq!(rig.produce_bytes(connection, "t", 0, batch.into()).0, 0);
+    rig.broker.compact_now(rig.now, Some("t")).unwrap();
+    rig.settle();
+    rig.pass_ms(1_000);
+    let mut focus = super::pictures::lanes("t", &[(0, 0, 100)]);
+    focus.record = Some(RecordFocus {
+        topic: "t".into(),
+        partition: PartitionIndex(0),
+        offset: Offset(2),
+    });
+    let snapshot = rig.broker.picture(rig.now, &focus);
+    let cells = snapshot.lanes[0].cells.iter();
+    let cells: Vec<_> = cells.map(|cell| (cell.offset.0, cell.bytes)).collect();
+    assert_eq!(cells, [(1, 20_000_001), (2, 20_000_001)]);
+    let Some(RecordAnswer::Found(record)) = snapshot.record.as_deref() else {
+        panic!("{:?}", snapshot.record);
+    };
+    assert_eq!(record.value_len, 20_000_000);
+    assert!(value.starts_with(record.value.as_ref().unwrap()));
+}
+
+#[test]
+fn a_consumer_gets_no_batch_that_compaction_has_emptied() {
+    let mut rig = Rig::new();
+    rig.create("t", 1, &COMPACTED[..1]);
+    let connection = rig.connect();
+    for sequence in 0..4 {
+        let mut builder = BatchBuilder::new().producer(ProducerId(1), ProducerEpoch(0), sequence);
+        builder.push(rig.now.as_ms(), Some(b"k"), Some(b"v"), &[]);
+        let batch = builder.build().unwrap().into();
+        assert_eq!(rig.produce_bytes(connection, "t", 0, batch).0, 0);
+    }
+    rig.broker.compact_now(rig.now, Some("t")).unwrap();
+    rig.settle();
+    rig.pass_ms(1_000);
+    for (from, max_bytes) in [(0, 1), (0, 1 << 20), (2, 0), (3, 1)] {
+        let mut request = fetch_request("t", 0, from);
+        request.topics[0].partitions[0].partition_max_bytes = max_bytes;
+        let response = ask!(rig, connection, Fetch, 10, request, FetchResponse);
+        let records = response.responses[0].partitions[0].records.clone();
+        let records = records.unwrap().joined();
+        let bases = batches(&records).map(|batch| batch.unwrap().header().base_offset);
+        assert_eq!(bases.collect::<Vec<_>>(), [Offset(3)]);
+    }
 }
 
 #[test]

@@ -12,7 +12,8 @@
 //! aborted.
 //!
 //! Differs from Apache Kafka: only leaders serve clients; a negative partition_max_bytes counts as 0 instead of causing
-//! an internal error.
+//! an internal error. Consumers get no batches that compaction has emptied; where no record follows removed offsets, they
+//! get a commit marker without a producer.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,24 +24,28 @@ use super::super::fetch_sessions::{self, Context, SessionError, Told, TopicRef, 
 use super::super::parked::Waiting;
 use super::super::replicas::partition::{Partition, PartitionKey};
 use super::super::replicas::roles::partition_of;
+use super::fetch_log::read_log;
 use super::metadata::Reached;
 use super::replica_fetch::Replica;
-use super::{check_epoch, check_leads, read_code};
+use super::{check_epoch, check_leads};
 use crate::ids::{BrokerId, ConnectionId, LeaderEpoch, Offset, PartitionIndex, Time, TopicId};
 use crate::inspect::Isolation;
 use crate::plants::{Plant, planted};
 use crate::quorum::FetchAsked;
-use crate::storage;
+use crate::storage::{self, ConsumerRead};
 use crate::wire::messages::fetch::{
     AbortedTransaction, EpochEndOffset, FetchRequest, FetchResponse, FetchableTopicResponse,
     LeaderIdAndEpoch, NodeEndpoint, PartitionData,
 };
+use crate::wire::records::GapMarker;
 use crate::wire::{ErrorCode, Reader, RecordRanges};
 
 /// First version that names topics by id.
 const BY_ID: i16 = 13;
 /// First version with sessions.
 const SESSIONS: i16 = 7;
+/// First version whose clients all keep markers from the application: the reader of kafka-go uses version 10 at most.
+const HIDES_MARKERS: i16 = 11;
 /// First version whose clients understand epochs as the reason for a truncation.
 const DIVERGENCE: i16 = 12;
 /// First version that says who leads instead, and where that broker is (KIP-951).
@@ -85,6 +90,7 @@ pub(super) struct Limits {
     pub min_bytes: usize,
     max_bytes: usize,
     read_committed: bool,
+    gap_marker: GapMarker,
 }
 
 /// What one partition has for a fetch.
@@ -98,6 +104,8 @@ pub(super) struct Part {
     pub log_start: i64,
     pub diverging: Option<(LeaderEpoch, Offset)>,
     pub records: RecordRanges,
+    /// How many records a consumer gets. Those for followers are not counted.
+    pub record_count: u64,
     /// Who leads instead.
     pub leader: Option<(BrokerId, LeaderEpoch)>,
     /// The answer has a list of aborted transactions.
@@ -140,6 +148,10 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
         min_bytes: usize::try_from(request.min_bytes).unwrap_or(0),
         max_bytes: usize::try_from(i64::from(request.max_bytes).min(most)).unwrap_or(0),
         read_committed: request.isolation_level == READ_COMMITTED,
+        gap_marker: match asked.version {
+            HIDES_MARKERS.. => GapMarker::AtEnd,
+            _ => GapMarker::BeforeStart,
+        },
     };
     let (parts, bytes) = broker.read_all(asked.now, &wanted, limits, replica);
     let at_once =
@@ -289,7 +301,7 @@ impl Broker {
                     };
                     match judged {
                         Ok(below) => {
-                            let way = (below, limits.read_committed);
+                            let way = (below, limits);
                             self.read_part(key, one, room, bytes == 0, way)
                         }
                         Err(part) => *part,
@@ -315,7 +327,7 @@ impl Broker {
         one: &Wanted,
         room: usize,
         first: bool,
-        (below, read_committed): (Option<Offset>, bool),
+        (below, limits): (Option<Offset>, Limits),
     ) -> Part {
         let Some(topic) = self.replicas.topics.get_mut(&key.0) else {
             return Part::unknown(ErrorCode::UnknownTopicOrPartition);
@@ -344,7 +356,7 @@ impl Broker {
         let below = match below {
             Some(below) => below,
             None if planted(Plant::ReadsUncommitted) => log.log_end(),
-            None if read_committed => last_stable,
+            None if limits.read_committed => last_stable,
             None => high_watermark,
         };
         let part = Part {
@@ -361,29 +373,26 @@ impl Broker {
             Ok(diverging) => return Part { diverging, ..part },
             Err(error) => return Part::failed(error),
         }
-        let most = usize::try_from(one.max_bytes).unwrap_or(0).min(room);
-        let from = Offset(one.fetch_offset);
+        let read = ConsumerRead {
+            from: Offset(one.fetch_offset),
+            below,
+            max_bytes: usize::try_from(one.max_bytes).unwrap_or(0).min(room),
+            at_least_one: first,
+            gap_marker: limits.gap_marker,
+        };
         let disk = &mut *self.node.disk;
-        let pieces = match log.read(disk, from, below, most, first) {
-            Ok(pieces) => pieces,
-            Err(error) => return Part::failed(read_code(&error)),
+        let (batches, aborted) = match read_log(log, disk, read, follows, limits.read_committed) {
+            Ok(found) => found,
+            Err(error) => return Part::failed(error),
         };
-        let aborted = if read_committed && !follows {
-            log.aborted_among(disk, from, &pieces)
-        } else {
-            Ok(Vec::new())
-        };
-        let Ok(aborted) = aborted else {
-            // Without the list nobody could tell which of the records count.
-            return Part::failed(ErrorCode::KafkaStorageError);
-        };
-        let records = RecordRanges::from(pieces);
+        let records = RecordRanges::from(batches.pieces);
         if !records.is_empty() {
             partition.counters.bytes_out += records.len() as u64;
             self.replicas.unshown.touch(key.0);
         }
         Part {
             records,
+            record_count: batches.record_count,
             aborted,
             ..part
         }
@@ -422,7 +431,7 @@ impl Broker {
             // Followers say where their own log begins, and consume nothing.
             if one.log_start < 0 {
                 self.totals.bytes_out += part.records.len() as u64;
-                self.totals.records_out += records_in(&part.records);
+                self.totals.records_out += part.record_count;
             }
             // Sessions reorder partitions, so a topic may come up again.
             let place = *places.entry(one.topic.clone()).or_insert_with(|| {
@@ -544,14 +553,4 @@ fn topic_response(topic: &TopicRef) -> FetchableTopicResponse {
         topic_id,
         partitions: Vec::new(),
     }
-}
-
-/// Records in the batches, by their headers.
-fn records_in(records: &RecordRanges) -> u64 {
-    let headers = records
-        .pieces()
-        .iter()
-        .flat_map(|piece| crate::wire::records::batches(piece));
-    let counts = headers.flatten().map(|batch| batch.header().record_count);
-    counts.map(|count| u64::try_from(count).unwrap_or(0)).sum()
 }

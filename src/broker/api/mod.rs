@@ -31,6 +31,7 @@ mod elect_leaders;
 mod end_txn;
 pub(super) mod fetch;
 mod fetch_bytes;
+mod fetch_log;
 mod fetch_wakeups;
 mod find_coordinator;
 mod heartbeat;

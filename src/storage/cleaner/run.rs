@@ -39,6 +39,9 @@ pub(super) struct Order {
     /// Every sealed segment that may be cleaned, from the log's first on.
     pub sources: Vec<Source>,
     pub first_dirty: Offset,
+    /// The last offset that consumers can be sure to read. Its record stays, as it would in Kafka's active segment:
+    /// consumers wait for it to know that they have reached the end.
+    pub last_readable: Offset,
     /// By their markers.
     pub aborted: Vec<AbortedTransaction>,
     pub last_batches: LastBatches,
@@ -331,7 +334,11 @@ impl Cleaning {
             at_ms: (self.order.now.as_ms()).saturating_add(self.order.delete_retention_ms),
             always: control && needless,
         };
-        let keep = |record: &RecordSummary<'_>| !goes && (control || self.stays(header, record));
+        let aborted = needless && !control;
+        let keep = |record: &RecordSummary<'_>| {
+            let is_last = record.offset == self.order.last_readable && !aborted;
+            is_last || !goes && (control || self.stays(header, record))
+        };
         let believed = times == HeaderTimes::Right;
         let Ok(left) = filtered(batch, horizon, MAX_DECOMPRESSED_BYTES, keep) else {
             // Whatever is in it, nobody can say that it is not needed.

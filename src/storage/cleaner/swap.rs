@@ -147,6 +147,7 @@ impl Log {
             now,
             sources,
             first_dirty: cleanable.first_dirty,
+            last_readable: stable + -1,
             aborted,
             last_batches: LastBatches::new(&self.producers),
             delete_retention_ms: compaction.delete_retention_ms,

@@ -9,10 +9,13 @@ use proptest::prelude::*;
 use super::support::*;
 use crate::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Time};
 use crate::storage::{
-    CleaningRules, CleaningTally, Compaction, Disk, FailingDisk, FaultPlan, Log, LogConfig,
-    LookBudget, Marker, MemoryDisk, Opening,
+    CleaningRules, CleaningTally, Compaction, ConsumerRead, Disk, FailingDisk, FaultPlan, Log,
+    LogConfig, LookBudget, Marker, MemoryDisk, Opening,
 };
-use crate::wire::records::{BatchBuilder, BatchHeader, Codec, EndMarker, OwnedRecord, batches};
+use crate::wire::records::{
+    BatchBuilder, BatchHeader, BatchView, Codec, EndMarker, GapMarker, Horizon, OwnedRecord,
+    batches, filler, filtered,
+};
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 
@@ -349,6 +352,188 @@ fn records_without_a_key_go_and_their_offsets_stay() {
     // One for each leader epoch.
     assert!(headers[0].is_filler() && headers[1].is_filler());
     assert_eq!(headers[1].base_offset, Offset(4));
+}
+
+#[test]
+fn the_last_readable_record_stays_until_another_follows() {
+    type Ending = fn(&mut MemoryDisk, &mut Log);
+    let endings: [Ending; 3] = [
+        |disk, log| {
+            append(
+                disk,
+                log,
+                3,
+                keyed(&[(Some(8), Some(1)), (Some(0), None)], Codec::Lz4),
+            )
+        },
+        |disk, log| append(disk, log, 3, keyed(&[(None, Some(1))], Codec::None)),
+        |disk, log| transact(disk, log, 0, (Some(0), Some(1)), false),
+    ];
+    for ending in endings {
+        let mut disk = MemoryDisk::new();
+        let mut log = fresh(&mut disk, config());
+        counting(&mut disk, &mut log, 3, 3);
+        ending(&mut disk, &mut log);
+        let last = log.log_end().0 - 1;
+        for run in 1..=6 {
+            let now = NOW.plus_ms(run * 2 * DAY_MS);
+            if run == 6 {
+                counting(&mut disk, &mut log, 1, 1);
+            }
+            log.forget_idle(now);
+            log.seal(&mut disk, "test").unwrap();
+            compact(&mut disk, &mut log, now, run as u64).unwrap();
+            let (records, _) = contents(&mut disk, &mut log);
+            assert_eq!(records.contains_key(&last), run < 6, "run {run}");
+        }
+    }
+}
+
+/// The responses that take a consumer from an offset to the end. A batch is its offsets, and those of its records.
+fn consume(disk: &mut dyn Disk, log: &mut Log, mut read: ConsumerRead) -> Vec<Vec<String>> {
+    let mut responses = Vec::new();
+    while read.from < read.below {
+        let found = log.read_for_consumer(disk, read).unwrap();
+        let (asked, mut response) = (read.from, Vec::new());
+        for batch in found.pieces.iter().flat_map(|piece| batches(piece)) {
+            let batch = batch.unwrap();
+            let header = batch.header();
+            assert!(batch.crc_ok());
+            assert_eq!(header.leader_epoch, log.epochs().at(header.last_offset()));
+            let kind = if header.is_control() {
+                "marker"
+            } else {
+                "records"
+            };
+            let mut text = format!("{}..{} {kind}", header.base_offset, header.next_offset());
+            let mut records = batch.records(1 << 20).unwrap();
+            while let Some(record) = records.next_record().unwrap() {
+                text += &format!(" {}", record.offset);
+            }
+            response.push(text);
+            read.from = header.next_offset();
+        }
+        assert!(read.from > asked, "no progress at {asked}");
+        responses.push(response);
+    }
+    responses
+}
+
+fn reading(log: &Log, from: i64, max_bytes: usize, gap_marker: GapMarker) -> ConsumerRead {
+    ConsumerRead {
+        from: Offset(from),
+        below: log.log_end(),
+        max_bytes,
+        at_least_one: true,
+        gap_marker,
+    }
+}
+
+/// A log of these batches, as an earlier release may have stored it.
+fn stored(disk: &mut dyn Disk, config: LogConfig, batches: &[Vec<u8>]) -> Log {
+    let mut log = fresh(disk, config);
+    for batch in batches {
+        let batch = Bytes::copy_from_slice(batch);
+        log.append_as_follower(disk, NOW, &batch, LeaderEpoch(9))
+            .unwrap();
+    }
+    log
+}
+
+fn records_at(base: i64, epoch: i32, pairs: &[Pair]) -> Vec<u8> {
+    let builder = keyed(pairs, Codec::Lz4).base(Offset(base), LeaderEpoch(epoch));
+    builder.build().unwrap()
+}
+
+fn empty(first: i64, end: i64, epoch: i32) -> Vec<u8> {
+    filler(Offset(first), Offset(end), LeaderEpoch(epoch))
+}
+
+#[test]
+fn consumers_get_gaps_in_place_of_empty_batches_whatever_they_ask_for() {
+    let mut batches: Vec<_> = (0..40).map(|n| empty(n, n + 1, n as i32 / 20)).collect();
+    batches.push(records_at(40, 2, &[(Some(1), Some(1))]));
+    batches.extend([empty(41, 45, 2), empty(45, 50, 3)]);
+    batches.push(records_at(50, 3, &[(Some(2), Some(1))]));
+    // A topic that is no longer compacted keeps its empty batches, and the newest ones may be in memory.
+    for config in [config(), cold(), LogConfig::default()] {
+        let mut disk = MemoryDisk::new();
+        let mut log = stored(&mut disk, config, &batches);
+        for max_bytes in [0, 1, 61, 130, 300, 1 << 20] {
+            for from in 0..=50 {
+                let read = reading(&log, from, max_bytes, GapMarker::AtEnd);
+                let expected = ["40..41 records 40", "50..51 records 50"];
+                let found = consume(&mut disk, &mut log, read).concat();
+                assert_eq!(found, expected[usize::from(from > 40)..]);
+            }
+        }
+        // A later partition of a response gets nothing that does not fit.
+        let read = ConsumerRead {
+            at_least_one: false,
+            ..reading(&log, 0, 70, GapMarker::AtEnd)
+        };
+        let found = log.read_for_consumer(&mut disk, read).unwrap();
+        assert!(found.pieces.is_empty());
+    }
+}
+
+#[test]
+fn a_marker_takes_consumers_to_the_end_of_a_log_whose_last_record_is_gone() {
+    let whole = records_at(
+        0,
+        1,
+        &[(Some(1), Some(1)), (Some(2), None), (Some(3), None)],
+    );
+    let horizon = Horizon {
+        at_ms: 0,
+        always: false,
+    };
+    let view = BatchView::first(&whole).unwrap();
+    let fewer = filtered(&view, horizon, 1 << 20, |record| {
+        record.value_bytes.is_some()
+    });
+    let first = records_at(0, 1, &[(Some(1), Some(1))]);
+    let logs = [
+        vec![first, empty(1, 2, 1), empty(2, 3, 1)],
+        vec![fewer.unwrap().batch.unwrap()],
+    ];
+    for batches in logs {
+        let mut disk = MemoryDisk::new();
+        let mut log = stored(&mut disk, config(), &batches);
+        for max_bytes in [1, 1 << 20] {
+            for (gap_marker, marker) in [
+                (GapMarker::AtEnd, "2..3 marker 2"),
+                (GapMarker::BeforeStart, "0..3 marker 0"),
+            ] {
+                let read = reading(&log, 0, max_bytes, gap_marker);
+                let responses = consume(&mut disk, &mut log, read);
+                assert_eq!(responses, [["0..1 records 0"], [marker]]);
+            }
+        }
+    }
+    let mut disk = MemoryDisk::new();
+    let mut log = stored(&mut disk, config(), &[empty(0, 5, 1)]);
+    let read = reading(&log, 0, 1, GapMarker::BeforeStart);
+    let responses = consume(&mut disk, &mut log, read);
+    assert_eq!(responses, [["0..1 records"], ["0..5 marker 0"]]);
+}
+
+#[test]
+fn one_read_passes_over_a_limited_number_of_empty_batches() {
+    let mut batches: Vec<_> = (0..80_000).map(|n| empty(n, n + 1, 1)).collect();
+    batches.push(records_at(80_000, 1, &[(Some(1), Some(1))]));
+    let mut disk = MemoryDisk::new();
+    let config = LogConfig {
+        segment_bytes: 1 << 30,
+        ..config()
+    };
+    let mut log = stored(&mut disk, config, &[batches.concat()]);
+    let read = reading(&log, 0, 1, GapMarker::AtEnd);
+    let found = consume(&mut disk, &mut log, read).concat();
+    assert_eq!(
+        found,
+        ["68737..68738 marker 68737", "80000..80001 records 80000"]
+    );
 }
 
 #[test]

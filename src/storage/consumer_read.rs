@@ -1,0 +1,157 @@
+//! Reading for consumers: the batches that have records, with gaps where compaction has removed the others.
+//!
+//! A compacted log stores empty batches, which followers need (docs/storage.md). Consumers cannot rely on them: kafka-go
+//! panics at two in a row and starts over after a response that has nothing else, and librdkafka's position does not move.
+//! So they are left out, and where no record follows, a marker that is not in the log takes the consumer past them.
+
+use bytes::Bytes;
+
+use super::disk::Disk;
+use super::error::ReadError;
+use super::log::Log;
+use crate::ids::Offset;
+use crate::wire::records::{BatchHeader, BatchView, GapMarker, batches, ending_at_last_record};
+
+/// Bytes read at once while looking for the end of a run of empty batches.
+const SKIP_CHUNK_BYTES: usize = 64 * 1024;
+/// One read passes over at most this many chunks, which hold about 68,000 empty batches.
+const MAX_SKIPPED_CHUNKS: usize = 64;
+
+/// What a consumer asks of one log. See [`Log::read`] for the first four fields.
+#[derive(Debug, Clone, Copy)]
+pub struct ConsumerRead {
+    pub from: Offset,
+    pub below: Offset,
+    pub max_bytes: usize,
+    pub at_least_one: bool,
+    pub gap_marker: GapMarker,
+}
+
+/// Whole batches for a consumer.
+#[derive(Debug, Default)]
+pub struct ConsumerBatches {
+    pub pieces: Vec<Bytes>,
+    pub record_count: u64,
+}
+
+impl Log {
+    /// As [`Log::read`], without empty batches. If `at_least_one` is set and `from` is below the end, the result always
+    /// takes the consumer further.
+    pub fn read_for_consumer(
+        &mut self,
+        disk: &mut dyn Disk,
+        read: ConsumerRead,
+    ) -> Result<ConsumerBatches, ReadError> {
+        let (below, max_bytes, at_least_one) = (read.below, read.max_bytes, read.at_least_one);
+        let stored = self.read(disk, read.from, below, max_bytes, at_least_one)?;
+        let (found, end) = with_records(stored, read);
+        let Some(end) = end.filter(|_| found.pieces.is_empty()) else {
+            return Ok(found);
+        };
+        let mut end = self.skip_empty_batches(disk, end, below)?;
+        if end < below {
+            let stored = self.read(disk, end, below, max_bytes, at_least_one)?;
+            match with_records(stored, read) {
+                (found, Some(further)) if found.pieces.is_empty() => end = further,
+                (found, _) => return Ok(found),
+            }
+        }
+        let marker = read
+            .gap_marker
+            .batch(read.from..end, self.epoch_before(end));
+        let fits = at_least_one || marker.len() <= max_bytes;
+        Ok(ConsumerBatches {
+            pieces: Vec::from_iter(fits.then(|| marker.into())),
+            record_count: 0,
+        })
+    }
+
+    /// Where the first batch with records begins from `at` on, or how far the search came.
+    fn skip_empty_batches(
+        &mut self,
+        disk: &mut dyn Disk,
+        mut at: Offset,
+        below: Offset,
+    ) -> Result<Offset, ReadError> {
+        for _ in 0..MAX_SKIPPED_CHUNKS {
+            let stored = self.read(disk, at, below, SKIP_CHUNK_BYTES, false)?;
+            if stored.is_empty() {
+                break;
+            }
+            for batch in stored.iter().flat_map(|piece| batches(piece)).flatten() {
+                if batch.header().record_count > 0 {
+                    return Ok(at);
+                }
+                at = batch.header().next_offset();
+            }
+        }
+        Ok(at)
+    }
+}
+
+/// The stored batches that have records, and where the last stored batch ends.
+fn with_records(stored: Vec<Bytes>, read: ConsumerRead) -> (ConsumerBatches, Option<Offset>) {
+    let (mut record_count, mut end) = (0, None);
+    for batch in stored.iter().flat_map(|piece| batches(piece)).flatten() {
+        let header = batch.header();
+        if has_lost_records(header) {
+            return without_empty_batches(&stored, read);
+        }
+        record_count += u64::try_from(header.record_count).unwrap_or(0);
+        end = Some(header.next_offset());
+    }
+    let found = ConsumerBatches {
+        pieces: stored,
+        record_count,
+    };
+    (found, end)
+}
+
+fn has_lost_records(header: &BatchHeader) -> bool {
+    header.record_count <= header.last_offset_delta
+}
+
+/// As [`with_records`], for batches that compaction has changed. Neighbours stay in one piece.
+fn without_empty_batches(
+    stored: &[Bytes],
+    read: ConsumerRead,
+) -> (ConsumerBatches, Option<Offset>) {
+    let (mut found, mut end) = (ConsumerBatches::default(), None);
+    for piece in stored {
+        let (mut start, mut at) = (0, 0);
+        for batch in batches(piece).flatten() {
+            let header = batch.header();
+            let (next, shortened) = (at + batch.bytes().len(), shortened(&batch, read.below));
+            if header.record_count == 0 || shortened.is_some() {
+                found
+                    .pieces
+                    .extend((start < at).then(|| piece.slice(start..at)));
+                start = next;
+            }
+            match shortened {
+                Some((_, end)) if end <= read.from => {}
+                shortened => {
+                    found
+                        .pieces
+                        .extend(shortened.map(|(batch, _)| batch.into()));
+                    found.record_count += u64::try_from(header.record_count).unwrap_or(0);
+                }
+            }
+            (at, end) = (next, Some(header.next_offset()));
+        }
+        found
+            .pieces
+            .extend((start < at).then(|| piece.slice(start..at)));
+    }
+    (found, end)
+}
+
+/// If the last readable batch has lost its last record, it is served without those offsets, and they become a gap.
+fn shortened(batch: &BatchView<'_>, below: Offset) -> Option<(Vec<u8>, Offset)> {
+    let header = batch.header();
+    if has_lost_records(header) && header.next_offset() == below {
+        ending_at_last_record(batch)
+    } else {
+        None
+    }
+}
