@@ -56,13 +56,15 @@ const CLIENTS: &[Client] = &[
                   mvn -q -B dependency:copy-dependencies -DoutputDirectory=libs",
     },
     Client {
-        names: &["sarama", "franz"],
+        names: &["kafka_go", "sarama", "franz"],
         programs: &[("go", "golang-go")],
         pins: &[
             "go/go.mod",
             "go/go.sum",
             "go/main.go",
             "go/admin.go",
+            "go/kafka_go.go",
+            "go/sarama.go",
             "go/member/main.go",
             "go/transform/main.go",
         ],
@@ -142,7 +144,7 @@ pub fn driver(client: &str) -> Command {
             "java".into(),
             vec!["-cp".into(), "libs/*:classes".into(), "Driver".into()],
         ),
-        "franz" => (home.join("driver"), vec![]),
+        "franz" | "kafka_go" | "sarama" => (home.join("driver"), vec![client.into()]),
         "kafkajs" => ("node".into(), vec!["driver.js".into()]),
         python => {
             let file = match python {

@@ -21,6 +21,7 @@ mod exactly_once;
 mod examples;
 mod failover;
 mod first_record;
+mod gaps;
 mod groups;
 mod install;
 mod logins;
@@ -44,8 +45,15 @@ const RECORDS: usize = 10_000;
 /// Records read after a seek.
 const SEEK_RECORDS: usize = 100;
 
-/// The clients that can read without a group. kafkajs cannot: the others read what it wrote.
-const READERS: &[&str] = &["kcat", "confluent", "kafka_python", "java", "franz"];
+/// The clients whose drivers can read from an offset and from a time.
+const READERS: &[&str] = &[
+    "kcat",
+    "confluent",
+    "kafka_python",
+    "java",
+    "franz",
+    "kafka_go",
+];
 
 /// Every client with every codec it has.
 macro_rules! scenarios {
@@ -72,6 +80,14 @@ scenarios! {
     java: none gzip snappy lz4 zstd;
     franz: none gzip snappy lz4 zstd;
     kafkajs: none gzip snappy;
+}
+
+/// kafka-go has no idempotent producer.
+#[test]
+fn kafka_go_writes_in_every_codec() {
+    for codec in ["none", "gzip", "snappy", "lz4", "zstd"] {
+        ten_thousand_records("kafka_go", codec, false);
+    }
 }
 
 fn ten_thousand_records(client: &str, codec: &str, idempotent: bool) {
@@ -184,7 +200,8 @@ fn odd_records(client: &str) {
     let writer = Driver::of(client);
     writer.create(broker, &topic, PARTITIONS);
     writer.produce(broker, &topic, "none", true, &produced.write_file(&topic));
-    for reader in READERS {
+    // kafka-go returns null for an empty key or value.
+    for reader in READERS.iter().filter(|reader| **reader != "kafka_go") {
         let back = Driver::of(reader).read(broker, &topic, &partitions(PARTITIONS), "earliest", 0);
         // kcat prints headers as text, so a null value there cannot be told from the word NULL.
         match *reader {

@@ -1,4 +1,4 @@
-// franz-go. Speaks the line protocol of ../README.md.
+// The client that the first argument names: franz, kafka_go or sarama. Speaks the line protocol of ../README.md.
 package main
 
 import (
@@ -57,7 +57,7 @@ func create(ctx context.Context, bootstrap, topic string, partitions int, replic
 	return made.Err
 }
 
-func produce(ctx context.Context, bootstrap, topic, codec string, idempotent bool, path string) error {
+func produce(ctx context.Context, bootstrap, topic, codec string, idempotent bool, records []*kgo.Record) error {
 	options := []kgo.Opt{
 		kgo.SeedBrokers(strings.Split(bootstrap, ",")...),
 		kgo.ProducerBatchCompression(codecs[codec]),
@@ -73,13 +73,9 @@ func produce(ctx context.Context, bootstrap, topic, codec string, idempotent boo
 		return err
 	}
 	defer client.Close()
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return err
-	}
 	failed := make(chan error, 1)
-	for _, line := range strings.Split(strings.TrimSuffix(string(text), "\n"), "\n") {
-		client.Produce(ctx, recordOf(topic, line), func(_ *kgo.Record, err error) {
+	for _, record := range records {
+		client.Produce(ctx, record, func(_ *kgo.Record, err error) {
 			if err != nil {
 				select {
 				case failed <- err:
@@ -97,6 +93,18 @@ func produce(ctx context.Context, bootstrap, topic, codec string, idempotent boo
 	default:
 		return nil
 	}
+}
+
+func recordsIn(topic, path string) ([]*kgo.Record, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	records := []*kgo.Record{}
+	for _, line := range strings.Split(strings.TrimSuffix(string(text), "\n"), "\n") {
+		records = append(records, recordOf(topic, line))
+	}
+	return records, nil
 }
 
 func recordOf(topic, line string) *kgo.Record {
@@ -261,7 +269,27 @@ func toFile(path string, fill func(*bufio.Writer) error) error {
 	return fill(out)
 }
 
-func answer(words []string) error {
+// readInTurn writes the records of one partition after the other, to the end or to limit records (0: no limit).
+func readInTurn(ctx context.Context, client string, words []string, limit int, out *bufio.Writer) error {
+	read := kafkaGoRead
+	if client == "sarama" {
+		read = saramaRead
+	}
+	count := 0
+	take := func(record *kgo.Record) bool {
+		write(out, record)
+		count++
+		return count != limit
+	}
+	for _, partition := range partitionsIn(words[3]) {
+		if err := read(ctx, words[1], words[2], partition, words[4], take); err != nil || limit > 0 && count == limit {
+			return err
+		}
+	}
+	return nil
+}
+
+func answer(client string, words []string) error {
 	patience := 45 * time.Second
 	if words[0] == "runs" {
 		// Millions of records, after ten minutes of failover.
@@ -275,10 +303,20 @@ func answer(words []string) error {
 		replicas, _ := strconv.Atoi(words[4])
 		return create(ctx, words[1], words[2], partitions, int16(replicas))
 	case "produce":
-		return produce(ctx, words[1], words[2], words[3], words[4] == "1", words[5])
+		records, err := recordsIn(words[2], words[5])
+		if err != nil {
+			return err
+		}
+		if client == "kafka_go" {
+			return kafkaGoProduce(ctx, words[1], words[2], words[3], records)
+		}
+		return produce(ctx, words[1], words[2], words[3], words[4] == "1", records)
 	case "read":
 		limit, _ := strconv.Atoi(words[5])
 		return toFile(words[6], func(out *bufio.Writer) error {
+			if client != "franz" {
+				return readInTurn(ctx, client, words, limit, out)
+			}
 			return each(ctx, words[1], words[2], partitionsIn(words[3]), words[4], limit, func(record *kgo.Record) {
 				write(out, record)
 			})
@@ -301,7 +339,7 @@ func answer(words []string) error {
 func main() {
 	input := bufio.NewScanner(os.Stdin)
 	for input.Scan() {
-		if err := answer(strings.Split(input.Text(), "\t")); err != nil {
+		if err := answer(os.Args[1], strings.Split(input.Text(), "\t")); err != nil {
 			fmt.Println(strings.ReplaceAll("error "+err.Error(), "\n", " "))
 		} else {
 			fmt.Println("ok")

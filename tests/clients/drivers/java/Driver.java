@@ -96,6 +96,7 @@ public class Driver {
         settings.put("fetch.max.wait.ms", "10");
         settings.put("max.poll.records", "5000");
         settings.put("check.crcs", "true");
+        settings.put("isolation.level", "read_committed");
         try (var consumer =
                 new KafkaConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
             List<TopicPartition> places = new ArrayList<>();
@@ -123,11 +124,8 @@ public class Driver {
                     }
                     write(out, record);
                     count++;
-                    TopicPartition place = new TopicPartition(topic, record.partition());
-                    if (record.offset() + 1 >= left.getOrDefault(place, 0L)) {
-                        left.remove(place);
-                    }
                 }
+                left.entrySet().removeIf(end -> consumer.position(end.getKey()) >= end.getValue());
             }
         }
     }

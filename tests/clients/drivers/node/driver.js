@@ -1,6 +1,7 @@
-// kafkajs. Speaks the line protocol of ../README.md, but for `read`: kafkajs reads only in consumer groups,
-// so what it wrote is read back by the others.
+// kafkajs. Speaks the line protocol of ../README.md. It reads only in consumer groups, so `read` takes the whole topic
+// from its start, and leaves out headers.
 
+const crypto = require('crypto')
 const fs = require('fs')
 const readline = require('readline')
 const { Kafka, CompressionTypes, CompressionCodecs, Partitioners, logLevel } = require('kafkajs')
@@ -53,7 +54,37 @@ async function produce(bootstrap, topic, codec, idempotent, path) {
   }
 }
 
-const verbs = { create, produce }
+async function read(bootstrap, topic, _partitions, _start, _limit, path) {
+  const kafka = connect(bootstrap)
+  const admin = kafka.admin()
+  await admin.connect()
+  const ranges = await admin.fetchTopicOffsets(topic).finally(() => admin.disconnect())
+  const ends = new Map(ranges.filter(({ low, high }) => low !== high).map(({ partition, high }) => [partition, Number(high)]))
+  const consumer = kafka.consumer({ groupId: `read-${crypto.randomUUID()}`, maxWaitTimeInMs: 50 })
+  const lines = []
+  const hex = (bytes) => (bytes === null ? '-' : bytes.toString('hex'))
+  const eachMessage = async ({ partition, message: { offset, timestamp, key, value } }) => {
+    lines.push(`${partition}\t${offset}\t${timestamp}\t${hex(key)}\t${hex(value)}\t\n`)
+  }
+  const ended = new Promise((resolve, reject) => {
+    consumer.on(consumer.events.CRASH, ({ payload }) => payload.restart || reject(payload.error))
+    consumer.on(consumer.events.END_BATCH_PROCESS, ({ payload: { partition, lastOffset } }) => {
+      if (Number(lastOffset) + 1 >= ends.get(partition)) ends.delete(partition)
+      if (ends.size === 0) resolve()
+    })
+    if (ends.size === 0) resolve()
+  })
+  await consumer.connect()
+  try {
+    await consumer.subscribe({ topics: [topic], fromBeginning: true })
+    await Promise.all([consumer.run({ eachMessage }), ended])
+  } finally {
+    await consumer.disconnect()
+  }
+  fs.writeFileSync(path, lines.join(''))
+}
+
+const verbs = { create, produce, read }
 
 async function main() {
   for await (const line of readline.createInterface({ input: process.stdin })) {

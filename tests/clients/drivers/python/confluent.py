@@ -71,8 +71,10 @@ def read(bootstrap, topic, partitions, start, limit, out):
             lines.write_record(out, message.partition(), message.offset(), message.timestamp()[1],
                                message.key(), message.value(), message.headers())
             count += 1
-            if message.offset() + 1 >= ends.get(message.partition(), 0):
-                ends.pop(message.partition(), None)
+        # As Quix Streams does, it waits for the position, which only records and markers move.
+        for place in consumer.position(places):
+            if place.offset >= ends.get(place.partition, 0):
+                ends.pop(place.partition, None)
     consumer.close()
 
 

@@ -42,6 +42,7 @@ def read(bootstrap, topic, partitions, start, limit, out):
         enable_auto_commit=False,
         fetch_max_wait_ms=10,
         check_crcs=True,
+        isolation_level="read_committed",
     )
     try:
         places = [TopicPartition(topic, partition) for partition in partitions]
@@ -62,15 +63,14 @@ def read(bootstrap, topic, partitions, start, limit, out):
         while left and not (limit and count >= limit):
             if time.time() > deadline:
                 raise RuntimeError(f"read {count} records, still waiting for {left}")
-            for place, messages in consumer.poll(200, max_records=2000).items():
+            for messages in consumer.poll(200, max_records=2000).values():
                 for message in messages:
                     if limit and count >= limit:
                         break
                     lines.write_record(out, message.partition, message.offset, message.timestamp,
                                        message.key, message.value, message.headers)
                     count += 1
-                    if message.offset + 1 >= left.get(place, 0):
-                        left.pop(place, None)
+            left = {place: end for place, end in left.items() if consumer.position(place) < end}
     finally:
         consumer.close()
 
