@@ -3,13 +3,17 @@
 use std::net::IpAddr;
 
 use jiff::Timestamp;
+use rustls::pki_types::alg_id::RSA_ENCRYPTION;
 
-use super::der::{Der, EXPLICIT, IMPLICIT, INTEGER, Malformed, OCTETS, SEQUENCE, SET};
+use super::der::{BITS, Der, EXPLICIT, IMPLICIT, INTEGER, Malformed, OCTETS, SEQUENCE, SET};
 
 const COMMON_NAME: &[u8] = b"\x55\x04\x03";
 const ALTERNATIVE_NAMES: &[u8] = b"\x55\x1d\x11";
 const NAME_CONSTRAINTS: &[u8] = b"\x55\x1d\x1e";
 const BASIC_CONSTRAINTS: &[u8] = b"\x55\x1d\x13";
+const KEY_USAGE: &[u8] = b"\x55\x1d\x0f";
+/// The first bit of the key usage.
+const DIGITAL_SIGNATURE: u8 = 0x80;
 const BOOLEAN: u8 = 0x01;
 const UTC_TIME: u8 = 0x17;
 const DNS_NAME: u8 = IMPLICIT + 2;
@@ -36,6 +40,10 @@ pub struct Certificate<'a> {
     pub constrains_names: bool,
     /// It may sign others: it says `CA:TRUE`, or is a self-issued one of version 1, which cannot say so.
     pub is_authority: bool,
+    /// The byte of the certificate that says `CA:TRUE`.
+    pub ca_flag: Option<&'a u8>,
+    /// It has a key usage, and that does not include signing a handshake.
+    pub forbids_handshakes: bool,
 }
 
 impl<'a> Certificate<'a> {
@@ -76,14 +84,30 @@ impl<'a> Certificate<'a> {
         Ok(certificate)
     }
 
-    fn read_extensions(&mut self, mut extensions: Der) -> Result<(), Malformed> {
+    /// The size of its key, if that is an RSA key.
+    pub fn rsa_bits(&self) -> Option<usize> {
+        let modulus = Der(self.key).sequence().ok()?.take(INTEGER).ok()?;
+        let first = modulus.iter().position(|byte| *byte != 0)?;
+        let bits = (modulus.len() - first) * 8 - modulus[first].leading_zeros() as usize;
+        (self.key_algorithm == RSA_ENCRYPTION.as_ref()).then_some(bits)
+    }
+
+    fn read_extensions(&mut self, mut extensions: Der<'a>) -> Result<(), Malformed> {
         while !extensions.is_empty() {
             let (id, mut extension) = extensions.identified()?;
             self.constrains_names |= id == NAME_CONSTRAINTS;
             let _is_critical = extension.take(BOOLEAN);
             if id == BASIC_CONSTRAINTS {
                 let is_ca = extension.enter(OCTETS)?.sequence()?.take(BOOLEAN);
-                self.is_authority = matches!(is_ca, Ok([1..=255]));
+                self.ca_flag = match is_ca {
+                    Ok([flag @ 1..=255]) => Some(flag),
+                    _ => None,
+                };
+                self.is_authority = self.ca_flag.is_some();
+            } else if id == KEY_USAGE {
+                // A bit string begins with the number of its unused bits.
+                let usage = extension.enter(OCTETS)?.take(BITS)?.get(1);
+                self.forbids_handshakes = usage.is_none_or(|bits| bits & DIGITAL_SIGNATURE == 0);
             } else if id == ALTERNATIVE_NAMES {
                 self.read_names(extension.enter(OCTETS)?.sequence()?)?;
             }

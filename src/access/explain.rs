@@ -195,14 +195,36 @@ fn of_tls(dial: &Dial, error: &rustls::Error) -> Trouble {
         E::PeerIncompatible(_)
         | E::AlertReceived(Alert::HandshakeFailure | Alert::ProtocolVersion) => lasting(
             "TLS handshake failed",
-            format!("{to} and klar share no TLS version, cipher suite or key type ({error})"),
+            format!("{to} and klar share no TLS version, cipher suite or key type"),
             "The broker needs TLS 1.3, or TLS 1.2 with ECDHE and AES-GCM or ChaCha20",
         ),
         _ => passing(
             "TLS handshake failed",
-            format!("TLS with {to} failed: {}", quoted(&error.to_string())),
+            format!("TLS with {to} failed, because {}", tls_cause(error)),
             "See the broker's log for the cause",
         ),
+    }
+}
+
+/// The text of a rustls error has the names of its variants, which mean nothing to a user.
+fn tls_cause(error: &rustls::Error) -> String {
+    use rustls::Error as E;
+    match error {
+        E::AlertReceived(Alert::InternalError) => "the broker reported an internal error".into(),
+        E::AlertReceived(Alert::UnrecognisedName) => "it does not serve this host name".into(),
+        E::AlertReceived(alert) => format!("it sent TLS alert {}", u8::from(*alert)),
+        E::NoCertificatesPresented => "it sent no certificate".into(),
+        E::UnsupportedNameType => "no certificate can have this host name".into(),
+        E::DecryptError => "a message from it could not be decrypted".into(),
+        E::InvalidMessage(_)
+        | E::InappropriateMessage { .. }
+        | E::InappropriateHandshakeMessage { .. }
+        | E::PeerSentOversizedRecord
+        | E::PeerMisbehaved(_) => "it sent a message that TLS does not allow there".into(),
+        other => {
+            tracing::debug!("TLS error: {other}");
+            "of an error in klar's TLS library, which KLAR_LOG=debug shows".into()
+        }
     }
 }
 
@@ -221,9 +243,17 @@ fn of_certificate(dial: &Dial, distrust: &Distrust) -> Trouble {
             "Have it renewed, or correct this machine's clock",
         ),
         Distrust::NotYetValid(_) => ("Certificate not yet valid", "Check this machine's clock"),
+        Distrust::Unsupported(_) => (
+            "Certificate not usable",
+            "Have it reissued with SHA-256 or better, and keys of RSA (2048 to 8192 bits), P-256, P-384, P-521 or Ed25519",
+        ),
         Distrust::Unusable(_) => (
             "Certificate not usable",
-            "It must be a server certificate, signed with SHA-256 or better, with a key of RSA (2048 bits or more), P-256, P-384 or Ed25519",
+            "Have it reissued, or add the broker's certificate itself to the truststore",
+        ),
+        Distrust::OtherKey => (
+            "TLS handshake failed",
+            "Check that this is the cluster you mean, and the broker's keystore",
         ),
     };
     let why = quoted(&distrust.to_string());

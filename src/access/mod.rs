@@ -5,9 +5,11 @@
 //!
 //! Reading order: `profile` (settings become an [`Access`]), `dial` (an `Access` opens a connection), `explain`.
 
+mod ca_flag;
 mod certificate;
 mod der;
 mod dial;
+mod ecdsa;
 mod exchange;
 mod explain;
 mod identity;

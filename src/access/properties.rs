@@ -1,7 +1,8 @@
 //! The syntax of client configuration files: Java's `.properties`, and kcat's `key=value` lines.
 //!
-//! They differ in the backslash: Java reads it as an escape, kcat as itself. A key that only librdkafka has is always read
-//! as kcat reads it. So are all others in a file that has such a key and none that only Java has.
+//! They differ in the backslash: Java reads it as an escape, kcat as itself, except that it drops those before `:` and `=`.
+//! A key that only librdkafka has is always read as kcat reads it. So are all others in a file that has such a key and none
+//! that only Java has.
 
 use super::Secret;
 
@@ -49,7 +50,11 @@ pub fn parse(bytes: &[u8]) -> Result<Vec<Property>, (usize, &'static str)> {
             continue;
         }
         let is_literal = is_kcat || starts(first, LIBRDKAFKA_KEYS);
-        let mut whole = first.to_owned();
+        let mut whole = if is_literal {
+            unescape_separators(first)
+        } else {
+            first.to_owned()
+        };
         let mut last = first;
         while !is_literal && continues(last) {
             whole.pop();
@@ -99,6 +104,18 @@ fn split(line: &str) -> (&str, &str) {
         is_escaped = !is_escaped && c == '\\';
     }
     (line, "")
+}
+
+/// kcat drops every backslash before `:` and `=`, because Java writes those escaped.
+fn unescape_separators(line: &str) -> String {
+    let mut plain = String::with_capacity(line.len());
+    for c in line.chars() {
+        if c == ':' || c == '=' {
+            plain.truncate(plain.trim_end_matches('\\').len());
+        }
+        plain.push(c);
+    }
+    plain
 }
 
 fn unescape(text: &str) -> Option<String> {

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, SupportedProtocolVersion};
@@ -56,15 +57,9 @@ impl Tls {
         }
         settings.choice("ssl.keystore.type", &["JKS", "PKCS12", "PEM"])?;
         let checks = checks(settings)?;
-        #[allow(
-            deprecated,
-            reason = "ring has no post-quantum key exchange, but the other provider takes far longer to build"
-        )]
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let algorithms = provider.signature_verification_algorithms;
-        let trust = Trust::new(trusted(settings)?, checks, algorithms);
+        let trust = Trust::new(trusted(settings)?, checks);
         let identities = Arc::new(identities(settings)?);
-        let config = ClientConfig::builder_with_provider(provider)
+        let config = ClientConfig::builder_with_provider(Arc::new(provider()))
             .with_protocol_versions(&versions(settings))
             .map_err(|_| settings.wrong("ssl.enabled.protocols", "klar needs TLSv1.2 or TLSv1.3"))?
             .dangerous()
@@ -91,6 +86,14 @@ impl Tls {
     pub fn was_asked_to_identify(&self) -> bool {
         self.identities.was_asked.load(Ordering::Relaxed)
     }
+}
+
+#[allow(
+    deprecated,
+    reason = "ring has no post-quantum key exchange, but the other provider takes far longer to build"
+)]
+pub fn provider() -> CryptoProvider {
+    rustls::crypto::ring::default_provider()
 }
 
 fn checks(settings: &Settings) -> Result<Checks, ConfigError> {

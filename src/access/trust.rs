@@ -1,22 +1,44 @@
 //! Decides whether a broker's certificate is trusted.
 //!
-//! rustls applies the rules of the web. Kafka's clients accept three more kinds of certificate, which private clusters often
+//! rustls applies the rules of the web. Kafka's clients accept four more kinds of certificate, which private clusters often
 //! have. klar accepts them only from a truststore that the user named: a certificate that is itself in the truststore, one
-//! of version 1 that a CA in it signed directly, and one that has its host only as its common name.
+//! of version 1 that a CA in it signed directly, one that says `CA:TRUE`, and one that has its host only as its common name.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use jiff::Timestamp;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{self, WebPkiSupportedAlgorithms};
+use rustls::crypto;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{
     CertificateError, DigitallySignedStruct, Error, OtherError, RootCertStore, SignatureScheme,
 };
 
+use super::ca_flag::verify_chain_ignoring_ca_flag;
 use super::certificate::{Certificate, common_name};
+use super::der::{Der, OID};
+use super::ecdsa::ALGORITHMS;
+
+/// The sizes of RSA keys that ring verifies.
+const RSA_BITS: RangeInclusive<usize> = 2_048..=8_192;
+/// Signature algorithms that occur and that klar does not verify, by their object identifiers.
+const UNSUPPORTED_SIGNATURES: [(&[u8], &str); 7] = [
+    (b"\x2a\x86\x48\x86\xf7\x0d\x01\x01\x04", "MD5"),
+    (b"\x2a\x86\x48\x86\xf7\x0d\x01\x01\x05", "SHA-1"),
+    (b"\x2a\x86\x48\xce\x3d\x04\x01", "SHA-1"),
+    (b"\x2a\x86\x48\xce\x38\x04\x03", "DSA"),
+    (b"\x60\x86\x48\x01\x65\x03\x04\x03\x02", "DSA"),
+    (b"\x2b\x65\x71", "Ed448"),
+    (
+        b"\x2a\x86\x48\x86\xf7\x0d\x01\x01\x0a",
+        "RSA-PSS and unusual parameters",
+    ),
+];
+const OTHER_KEY: &str = "a key of an unusual type or curve";
+const MALFORMED: &str = "is malformed";
 
 /// How much of a certificate the configuration has klar check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,8 +61,12 @@ pub enum Distrust {
     Expired(Timestamp),
     #[error("is not valid before {0}")]
     NotYetValid(Timestamp),
-    #[error("cannot be verified ({0})")]
-    Unusable(String),
+    #[error("depends on {0}, which klar cannot verify")]
+    Unsupported(String),
+    #[error("{0}")]
+    Unusable(&'static str),
+    #[error("does not belong to the key that signed the handshake")]
+    OtherKey,
 }
 
 impl Distrust {
@@ -64,16 +90,11 @@ pub struct Trust {
     /// The user's truststore; empty if the roots are the system's.
     own: Vec<CertificateDer<'static>>,
     checks: Checks,
-    algorithms: WebPkiSupportedAlgorithms,
 }
 
 impl Trust {
     /// Trusts these certificates alone, or the system's if there are none.
-    pub fn new(
-        own: Vec<CertificateDer<'static>>,
-        checks: Checks,
-        algorithms: WebPkiSupportedAlgorithms,
-    ) -> Trust {
+    pub fn new(own: Vec<CertificateDer<'static>>, checks: Checks) -> Trust {
         // A broker's own certificate in the truststore vouches for that broker alone.
         let is_authority = |der: &&CertificateDer| parse(der).is_ok_and(|one| one.is_authority);
         let mut roots = RootCertStore::empty();
@@ -82,12 +103,7 @@ impl Trust {
         } else {
             own.iter().filter(is_authority).cloned().collect()
         });
-        Trust {
-            roots,
-            own,
-            checks,
-            algorithms,
-        }
+        Trust { roots, own, checks }
     }
 
     fn check_issuer(
@@ -96,15 +112,36 @@ impl Trust {
         chain: &[CertificateDer],
         now: UnixTime,
     ) -> Result<(), Distrust> {
-        use CertificateError as C;
         let leaf = parse(der)?;
         if self.own.iter().any(|own| own == der) || self.has_signed_version_1(&leaf) {
             return check_dates(&leaf, timestamp(now));
         }
-        let verified = ParsedCertificate::try_from(der).and_then(|parsed| {
-            let algorithms = self.algorithms.all;
-            verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, chain, now, algorithms)
-        });
+        let verified = if leaf.ca_flag.is_some() && !self.own.is_empty() {
+            verify_chain_ignoring_ca_flag(der, &self.roots, chain, now)
+        } else {
+            ParsedCertificate::try_from(der).and_then(|parsed| {
+                let (roots, algorithms) = (&self.roots, ALGORITHMS.all);
+                verify_server_cert_signed_by_trust_anchor(&parsed, roots, chain, now, algorithms)
+            })
+        };
+        verified.map_err(|error| self.explain_chain(&leaf, chain, &error))?;
+        if leaf.ca_flag.is_some() && leaf.forbids_handshakes {
+            return Err(Distrust::Unusable(
+                "is that of a CA whose key usage does not allow it to serve TLS",
+            ));
+        }
+        Ok(())
+    }
+
+    fn explain_chain(
+        &self,
+        leaf: &Certificate,
+        chain: &[CertificateDer],
+        error: &Error,
+    ) -> Distrust {
+        let has_issued = |ca: &Certificate| ca.subject == leaf.issuer;
+        let own = self.own.iter().filter_map(|der| parse(der).ok());
+        let sent = chain.iter().filter_map(|der| parse(der).ok());
         let unknown = Distrust::UnknownIssuer {
             issuer: common_name(leaf.issuer).unwrap_or_default(),
             among: if self.own.is_empty() {
@@ -113,23 +150,38 @@ impl Trust {
                 "the configured CA certificates"
             },
         };
-        verified.map_err(|error| match error {
-            Error::InvalidCertificate(C::ExpiredContext { not_after, .. }) => {
-                Distrust::Expired(timestamp(not_after))
-            }
-            Error::InvalidCertificate(C::NotValidYetContext { not_before, .. }) => {
-                Distrust::NotYetValid(timestamp(not_before))
-            }
+        let issuer = own.clone().find(has_issued);
+        if leaf.is_version_1 {
+            let is_intermediate = |ca: Certificate| has_issued(&ca) && ca.issuer != ca.subject;
+            return match issuer {
+                Some(ca) => unsupported_signature(leaf.signature_algorithm)
+                    .or_else(|| unsupported_key(&ca))
+                    .unwrap_or(unknown),
+                None if sent.clone().any(is_intermediate) => Distrust::Unusable(
+                    "is of version 1, so the CA that signed it must itself be among the configured CA certificates",
+                ),
+                None => unknown,
+            };
+        }
+        match error {
+            Error::InvalidCertificate(CertificateError::UnknownIssuer) => unknown,
             // A bad signature is usually a CA that was made again under the same name.
-            Error::InvalidCertificate(C::UnknownIssuer | C::BadSignature) => unknown,
-            _ if leaf.is_version_1 || leaf.issuer == leaf.subject => unknown,
-            other => Distrust::Unusable(other.to_string()),
-        })
+            Error::InvalidCertificate(CertificateError::BadSignature) => {
+                let mut signers = issuer.into_iter().chain(sent);
+                signers
+                    .find_map(|ca| unsupported_key(&ca))
+                    .unwrap_or(unknown)
+            }
+            _ => match explain_refusal(error) {
+                Distrust::Unusable(_) if leaf.issuer == leaf.subject => unknown,
+                other => other,
+            },
+        }
     }
 
     fn has_signed_version_1(&self, leaf: &Certificate) -> bool {
         let has_signed = |ca: &Certificate| {
-            self.algorithms.all.iter().any(|one| {
+            ALGORITHMS.all.iter().any(|one| {
                 one.signature_alg_id().as_ref() == leaf.signature_algorithm
                     && one.public_key_alg_id().as_ref() == ca.key_algorithm
                     && (one.verify_signature(ca.key, leaf.signed, leaf.signature)).is_ok()
@@ -205,9 +257,10 @@ impl ServerCertVerifier for Trust {
     ) -> Result<HandshakeSignatureValid, Error> {
         let leaf = parse(der)?;
         if !leaf.is_version_1 {
-            return crypto::verify_tls12_signature(message, der, signed, &self.algorithms);
+            let verified = crypto::verify_tls12_signature(message, der, signed, &ALGORITHMS);
+            return verified.map_err(|error| explain_handshake(&leaf, error));
         }
-        let schemes = self.algorithms.mapping.iter();
+        let schemes = ALGORITHMS.mapping.iter();
         let schemes = schemes.filter(|(scheme, _)| *scheme == signed.scheme);
         let is_valid = schemes.flat_map(|(_, all)| *all).any(|one| {
             one.public_key_alg_id().as_ref() == leaf.key_algorithm
@@ -216,7 +269,10 @@ impl ServerCertVerifier for Trust {
         if is_valid {
             Ok(HandshakeSignatureValid::assertion())
         } else {
-            Err(CertificateError::BadSignature.into())
+            Err(explain_handshake(
+                &leaf,
+                CertificateError::BadSignature.into(),
+            ))
         }
     }
 
@@ -227,20 +283,97 @@ impl ServerCertVerifier for Trust {
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
         let leaf = parse(der)?;
-        if !leaf.is_version_1 {
-            return crypto::verify_tls13_signature(message, der, signed, &self.algorithms);
-        }
-        let key = leaf.spki.into();
-        crypto::verify_tls13_signature_with_raw_key(message, &key, signed, &self.algorithms)
+        let verified = if leaf.is_version_1 {
+            let key = leaf.spki.into();
+            crypto::verify_tls13_signature_with_raw_key(message, &key, signed, &ALGORITHMS)
+        } else {
+            crypto::verify_tls13_signature(message, der, signed, &ALGORITHMS)
+        };
+        verified.map_err(|error| explain_handshake(&leaf, error))
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
+        ALGORITHMS.supported_schemes()
     }
 }
 
 fn parse(der: &[u8]) -> Result<Certificate<'_>, Distrust> {
-    Certificate::parse(der).map_err(|_| Distrust::Unusable("it is malformed".into()))
+    Certificate::parse(der).map_err(|_| Distrust::Unusable(MALFORMED))
+}
+
+/// Why the signature of a handshake is refused.
+fn explain_handshake(leaf: &Certificate, error: Error) -> Error {
+    match error {
+        Error::InvalidCertificate(
+            CertificateError::BadSignature
+            | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. },
+        ) => unsupported_key(leaf).unwrap_or(Distrust::OtherKey).into(),
+        Error::InvalidCertificate(_) => explain_refusal(&error).into(),
+        other => other,
+    }
+}
+
+/// Puts into words what rustls and webpki only have as names of variants.
+fn explain_refusal(error: &Error) -> Distrust {
+    use CertificateError as C;
+    use webpki::Error as W;
+    let Error::InvalidCertificate(error) = error else {
+        return Distrust::Unusable(MALFORMED);
+    };
+    let other_algorithm = || Distrust::Unsupported(OTHER_KEY.into());
+    Distrust::Unusable(match error {
+        C::ExpiredContext { not_after, .. } => return Distrust::Expired(timestamp(*not_after)),
+        C::NotValidYetContext { not_before, .. } => {
+            return Distrust::NotYetValid(timestamp(*not_before));
+        }
+        C::UnsupportedSignatureAlgorithmContext {
+            signature_algorithm_id: id,
+            ..
+        } => return unsupported_signature(id).unwrap_or_else(other_algorithm),
+        C::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => return other_algorithm(),
+        C::Expired => "ends before it begins",
+        C::InvalidPurpose | C::InvalidPurposeContext { .. } => {
+            "is not for servers: its extended key usage, or that of its CA, lacks serverAuth"
+        }
+        C::Other(other) => match other.0.downcast_ref() {
+            Some(W::CaUsedAsEndEntity) => {
+                "says CA:TRUE, which klar accepts only with configured CA certificates"
+            }
+            Some(W::EndEntityUsedAsCa) => "was signed by a certificate that is not a CA",
+            Some(W::PathLenConstraintViolated | W::MaximumPathDepthExceeded) => {
+                "has more intermediate CAs than its chain allows"
+            }
+            Some(W::NameConstraintViolation) => "has a name that its CA may not certify",
+            Some(W::UnsupportedCriticalExtension) => {
+                "has a critical extension that klar does not know, or its CA has one"
+            }
+            Some(W::UnsupportedCertVersion) => "has an intermediate CA that is not of version 3",
+            _ => "is malformed, or has a chain that is too complex to verify",
+        },
+        _ => MALFORMED,
+    })
+}
+
+fn unsupported_signature(algorithm: &[u8]) -> Option<Distrust> {
+    let mut known = ALGORITHMS.all.iter();
+    if known.any(|one| one.signature_alg_id().as_ref() == algorithm) {
+        return None;
+    }
+    let id = Der(algorithm).take(OID).unwrap_or_default();
+    let found = UNSUPPORTED_SIGNATURES.iter().find(|(one, _)| *one == id);
+    let name = found.map_or("an unknown algorithm", |(_, name)| name);
+    Some(Distrust::Unsupported(format!("a signature with {name}")))
+}
+
+fn unsupported_key(certificate: &Certificate) -> Option<Distrust> {
+    let mut known = ALGORITHMS.all.iter();
+    if !known.any(|one| one.public_key_alg_id().as_ref() == certificate.key_algorithm) {
+        return Some(Distrust::Unsupported(OTHER_KEY.into()));
+    }
+    let bits = certificate
+        .rsa_bits()
+        .filter(|bits| !RSA_BITS.contains(bits))?;
+    Some(Distrust::Unsupported(format!("an RSA key of {bits} bits")))
 }
 
 fn check_dates(leaf: &Certificate, now: Timestamp) -> Result<(), Distrust> {

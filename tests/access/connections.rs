@@ -11,6 +11,8 @@ use crate::{assert_like, outcome, read};
 
 const TLS: &str = "security.protocol=SSL ssl.ca.location=KEYS/ca.pem";
 const PLAIN: &str = "security.protocol=SASL_PLAINTEXT sasl.mechanism=PLAIN sasl.username=alice sasl.password=alice-secret";
+const UNKNOWN: &str = "Certificate not trusted: …issued by \"…(final)";
+const EXPIRED: &str = "Certificate expired: …2021-01-01…(final)";
 
 /// Spaces separate the settings.
 #[track_caller]
@@ -24,8 +26,6 @@ fn check(address: &str, settings: &str, expected: &str) {
 fn certificates_are_judged_as_kafkas_clients_judge_them() {
     const OTHER_CA: &str = "ssl.ca.location=KEYS/other-ca.pem";
     const ANY_HOST: &str = "ssl.endpoint.identification.algorithm=";
-    const UNKNOWN: &str = "Certificate not trusted: …issued by \"…(final)";
-    const EXPIRED: &str = "Certificate expired: …2021-01-01…(final)";
     #[rustfmt::skip]
     let cases = [
         ("broker.pem", "127.0.0.1", "", "in"),
@@ -51,6 +51,82 @@ fn certificates_are_judged_as_kafkas_clients_judge_them() {
         ("broker-self-signed.pem", "localhost", ANY_HOST, UNKNOWN),
         ("broker-self-signed.pem", "localhost", "ssl.ca.location=KEYS/broker-self-signed.pem", "in"),
     ];
+    check_certificates(&cases);
+}
+
+const MORE_CAS: &str = "ssl.ca.location=KEYS/more-cas.pem";
+/// These have the same names as those above, and other keys.
+const NAMESAKES: &str = "ssl.ca.location=KEYS/more-namesake-cas.pem";
+
+#[test]
+fn ecdsa_is_verified_with_sha512_and_on_p521() {
+    for certificate in [
+        "broker-p256-sha512.pem",
+        "broker-p384-sha512.pem",
+        "broker-p521-sha512.pem",
+        "broker-p521-sha256.pem",
+    ] {
+        check_certificates(&[
+            (certificate, "localhost", MORE_CAS, "in"),
+            (certificate, "localhost", NAMESAKES, UNKNOWN),
+        ]);
+    }
+    let mut mock = Mock::tls("broker-p521.pem");
+    mock.key = Some("broker-p521.key");
+    check(&mock.start(), &format!("{TLS} {MORE_CAS}"), "in");
+}
+
+#[test]
+fn a_certificate_that_says_ca_true_passes_every_other_check() {
+    #[rustfmt::skip]
+    check_certificates(&[
+        ("broker-ca.pem", "localhost", MORE_CAS, "in"),
+        ("broker-ca-chain.pem", "127.0.0.1", MORE_CAS, "in"),
+        ("broker-ca.pem", "localhost", "", UNKNOWN),
+        ("broker-ca.pem", "localhost", NAMESAKES, UNKNOWN),
+        ("broker-ca-chain.pem", "localhost", NAMESAKES, UNKNOWN),
+        ("broker-ca.pem", "localhost", "ssl.ca.location=", "…says CA:TRUE, which klar accepts only with…"),
+        ("broker-ca-expired.pem", "localhost", MORE_CAS, EXPIRED),
+        ("broker-ca-elsewhere.pem", "localhost", MORE_CAS, "…is valid for kafka.example only…(final)"),
+        ("broker-ca-only.pem", "localhost", MORE_CAS, "…key usage does not allow it to serve TLS…(final)"),
+        ("broker-ca-constrained.pem", "localhost", MORE_CAS, "…a name that its CA may not certify…(final)"),
+        ("broker-ca-by-leaf.pem", "localhost", MORE_CAS, "…a certificate that is not a CA…(final)"),
+    ]);
+}
+
+#[test]
+fn a_certificate_that_cannot_be_verified_is_explained_in_a_sentence() {
+    for (certificate, why) in [
+        ("broker-sha1.pem", "a signature with SHA-1"),
+        ("broker-v1-sha1.pem", "a signature with SHA-1"),
+        ("broker-rsa1024.pem", "an RSA key of 1024 bits"),
+        ("broker-for-clients.pem", "lacks serverAuth"),
+        ("broker-critical.pem", "a critical extension"),
+        ("broker-v1-chain.pem", "is of version 1"),
+    ] {
+        let expected = format!("Certificate not usable: The certificate of…{why}…(final)");
+        check_certificates(&[(certificate, "localhost", MORE_CAS, &expected)]);
+    }
+}
+
+#[test]
+fn an_alert_is_named_in_words_or_by_its_number() {
+    let cases: [(&[u8], &str); 3] = [
+        (b"\x15\x03\x03\0\x02\x02\x28", "…or key type. The broker…"),
+        (b"\x15\x03\x03\0\x02\x02\x50", "…an internal error. See…"),
+        (b"\x15\x03\x03\0\x02\x02\x2f", "…sent TLS alert 47. See…"),
+    ];
+    for (alert, expected) in cases {
+        check(
+            &listen(move |socket| socket.write_all(alert)),
+            TLS,
+            expected,
+        );
+    }
+}
+
+/// Each case has a certificate, the host to dial, more settings, and the outcome.
+fn check_certificates(cases: &[(&'static str, &str, &str, &str)]) {
     for (certificate, host, settings, expected) in cases {
         let address = Mock::tls(certificate).start().replace("127.0.0.1", host);
         for version in ["TLSv1.2", "TLSv1.3"] {
@@ -63,13 +139,18 @@ fn certificates_are_judged_as_kafkas_clients_judge_them() {
 
 #[test]
 fn a_server_must_have_the_key_of_its_certificate() {
-    for certificate in ["broker.pem", "broker-v1.pem"] {
+    for (certificate, trust) in [
+        ("broker.pem", ""),
+        ("broker-v1.pem", ""),
+        ("broker-ca.pem", MORE_CAS),
+    ] {
         let mut mock = Mock::tls(certificate);
         mock.key = Some("namesake.key");
         let address = mock.start().replace("127.0.0.1", "localhost");
         for version in ["TLSv1.2", "TLSv1.3"] {
-            let settings = format!("{TLS} ssl.enabled.protocols={version}");
-            check(&address, &settings, "TLS handshake failed…BadSignature…");
+            let settings = format!("{TLS} {trust} ssl.enabled.protocols={version}");
+            let expected = "TLS handshake failed…does not belong to the key…(final)";
+            check(&address, &settings, expected);
         }
     }
 }

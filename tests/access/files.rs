@@ -44,6 +44,20 @@ fn both_dialects_give_the_same_password_however_they_are_saved() {
     }
 }
 
+/// `kcat -F FILE -X dump` shows the same values.
+#[test]
+fn kcat_drops_backslashes_before_colons_and_equals_signs() {
+    let mock = Mock::sasl("PLAIN", |said| only("\0a:b\0c=d:e\\\\f-secret", said)).start();
+    let servers = mock.replace(':', "\\:");
+    for key in ["bootstrap.servers", "metadata.broker.list"] {
+        let text = format!(
+            "{key}={servers}\nsecurity.protocol=SASL_PLAINTEXT\nsasl.mechanisms=PLAIN\n{}\n{}",
+            r"sasl.username=a\:b", r"sasl.password=c\=d\\:e\\f-secret"
+        );
+        assert_eq!(outcome(&read("", &text).unwrap()), "in");
+    }
+}
+
 #[test]
 fn pem_text_may_stand_in_the_file() {
     let mut mock = Mock::tls("broker.pem");

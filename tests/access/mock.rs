@@ -4,11 +4,14 @@ use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;
 
+use p521::ecdsa::signature::Signer as _;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;
-use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{RootCertStore, ServerConfig, ServerConnection, StreamOwned};
+use rustls::sign::{CertifiedKey, Signer, SigningKey, SingleCertAndKey};
+use rustls::{
+    RootCertStore, ServerConfig, ServerConnection, SignatureAlgorithm, SignatureScheme, StreamOwned,
+};
 
 const KEYS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/access/keys");
 
@@ -68,8 +71,11 @@ impl Mock {
         let certificate = |name| CertificateDer::from_pem_file(format!("{KEYS}/{name}")).unwrap();
         let key = format!("{KEYS}/{}", self.key.unwrap_or("broker.key"));
         let key = PrivateKeyDer::from_pem_file(key).unwrap();
-        let key = rustls::crypto::ring::sign::any_supported_type(&key).unwrap();
-        let identity = SingleCertAndKey::from(CertifiedKey::new(vec![certificate(file)], key));
+        let key = rustls::crypto::ring::sign::any_supported_type(&key)
+            .unwrap_or_else(|_| Arc::new(P521Key::from_pkcs8(key.secret_der())));
+        let chain = CertificateDer::pem_file_iter(format!("{KEYS}/{file}")).unwrap();
+        let chain = chain.map(Result::unwrap).collect();
+        let identity = SingleCertAndKey::from(CertifiedKey::new(chain, key));
         let mut roots = RootCertStore::empty();
         roots.add(certificate("ca.pem")).unwrap();
         let clients = if self.wants_certificate {
@@ -118,6 +124,41 @@ impl Mock {
             },
             _ => return None,
         })
+    }
+}
+
+/// ring cannot sign on this curve.
+#[derive(Debug, Clone)]
+struct P521Key(p521::ecdsa::SigningKey);
+
+impl P521Key {
+    fn from_pkcs8(der: &[u8]) -> P521Key {
+        // The scalar is the octet string of 66 bytes behind version 1.
+        let before = der.windows(5).position(|bytes| bytes == [2, 1, 1, 4, 66]);
+        let scalar = &der[before.unwrap() + 5..][..66];
+        P521Key(p521::ecdsa::SigningKey::from_slice(scalar).unwrap())
+    }
+}
+
+impl SigningKey for P521Key {
+    fn choose_scheme(&self, offered: &[SignatureScheme]) -> Option<Box<dyn Signer>> {
+        let is_offered = offered.contains(&self.scheme());
+        is_offered.then(|| Box::new(self.clone()) as _)
+    }
+
+    fn algorithm(&self) -> SignatureAlgorithm {
+        SignatureAlgorithm::ECDSA
+    }
+}
+
+impl Signer for P521Key {
+    fn sign(&self, message: &[u8]) -> Result<Vec<u8>, rustls::Error> {
+        let signature: p521::ecdsa::Signature = self.0.sign(message);
+        Ok(signature.to_der().as_bytes().to_vec())
+    }
+
+    fn scheme(&self) -> SignatureScheme {
+        SignatureScheme::ECDSA_NISTP521_SHA512
     }
 }
 
