@@ -38,7 +38,7 @@ pub use config::{Advertised, BrokerConfig, ConnectionFacts, Listener, OpenError}
 pub use event_rate::EventRate;
 pub use picture::{BrokerPicture, CONNECTIONS_SHOWN};
 
-pub use crate::metadata::{is_broker_config, without_effect};
+pub use crate::metadata::{BrokerSettings, is_broker_config, without_effect};
 
 use crate::ids::{BrokerId, ConnectionId, Time};
 use crate::inspect::{EventKind, Totals};

@@ -1,65 +1,223 @@
-//! `KAFKA_*` variables, read as Apache Kafka's own container image reads them.
+//! The variables of the container images of Apache, Confluent, Bitnami and wurstmeister.
 //!
-//! `KAFKA_LOG_RETENTION_MS` is `log.retention.ms`; `__` stands for `_`, and `___` for `-`. Only names of Apache Kafka's
-//! broker configurations count, so `KAFKA_HEAP_OPTS` or `KAFKA_HOME` in a developer's shell do nothing.
+//! `KAFKA_LOG_RETENTION_MS` and `KAFKA_CFG_LOG_RETENTION_MS` are `log.retention.ms`; `__` stands for `_`, and `___` for `-`.
+//! Only names of Apache Kafka's broker configurations count. The log names every other `KAFKA_*` variable, but no value.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
-use crate::broker::is_broker_config;
+use super::initial_topics::{self, CREATE_TOPICS, InitialTopic};
+use crate::broker::{is_broker_config, without_effect};
 use crate::cluster::LISTENER_SETTINGS;
+use crate::inspect::one_line;
 
 const LISTENERS: &str = "listeners";
 const ADVERTISED: &str = "advertised.listeners";
 /// Settings of one broker or controller: whoever sets them describes a cluster's only broker, or one of many programs.
 const OF_ONE_BROKER: &[&str] = &["broker.id", "node.id", "process.roles"];
+const BITNAMI_PREFIX: &str = "KAFKA_CFG_";
+/// The first one that is set counts.
+const CLUSTER_ID_VARIABLES: [&str; 3] =
+    ["CLUSTER_ID", "KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID"];
+const MAX_CLUSTER_ID_BYTES: usize = 255;
+const TOPICS_SEPARATOR: &str = "KAFKA_CREATE_TOPICS_SEPARATOR";
+const ADVERTISED_HOST: &str = "KAFKA_ADVERTISED_HOST_NAME";
+
+/// Why a variable has no effect.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum IgnoreReason {
+    Unknown,
+    Empty,
+    OtherVariable,
+    Overridden,
+}
 
 /// What the environment sets.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Environment {
     /// By Kafka's names.
     pub settings: BTreeMap<String, String>,
-    /// By the variables' names.
-    variables: BTreeMap<String, String>,
+    /// The variable that each setting comes from.
+    pub origins: BTreeMap<String, String>,
+    /// The variable and its value.
+    pub cluster_id: Option<(String, String)>,
+    pub topics: Vec<InitialTopic>,
+    /// The variables that nothing has taken yet.
+    unread: BTreeMap<String, OsString>,
+    ignored: BTreeMap<IgnoreReason, Vec<String>>,
 }
 
 impl Environment {
     /// Reads the variables. An empty one counts as unset.
     ///
     /// # Errors
-    /// A value that is not UTF-8.
+    /// A value that cannot be read, under its variable's name. The values of settings are checked when the cluster starts.
     pub fn read(
         variables: impl IntoIterator<Item = (OsString, OsString)>,
     ) -> Result<Environment, String> {
         let mut environment = Environment::default();
         for (variable, value) in variables {
-            let Some((variable, name)) = variable.to_str().and_then(setting) else {
+            let variable = variable.to_string_lossy().into_owned();
+            if !variable.starts_with("KAFKA_") && !CLUSTER_ID_VARIABLES.contains(&&*variable) {
                 continue;
-            };
-            let value = value.into_string();
-            let value = value.map_err(|_| format!("the variable {variable} is not UTF-8"))?;
-            if !value.trim().is_empty() {
-                environment.settings.insert(name.clone(), value);
-                environment.variables.insert(variable, name);
+            }
+            if value.to_string_lossy().trim().is_empty() && variable != TOPICS_SEPARATOR {
+                environment.ignore(IgnoreReason::Empty, variable);
+            } else {
+                environment.unread.insert(variable, value);
             }
         }
-        let settings = &mut environment.settings;
-        if let Some(advertised) = settings
-            .get(ADVERTISED)
-            .filter(|_| !settings.contains_key(LISTENERS))
-        {
-            // So does the image: what is advertised is opened on all addresses.
-            let opened: Vec<String> = advertised.split(',').map(on_all_addresses).collect();
-            settings.insert(LISTENERS.to_owned(), opened.join(","));
+        environment.read_settings()?;
+        environment.read_advertised_host()?;
+        environment.add_default_listeners();
+        environment.read_cluster_id()?;
+        let separators = environment.take(TOPICS_SEPARATOR)?;
+        let separators = separators.filter(|text| !text.is_empty());
+        if let Some(text) = environment.take(CREATE_TOPICS)? {
+            let separators = separators.as_deref().unwrap_or(",");
+            environment.topics = initial_topics::parse(&text, separators)?;
+        }
+        for variable in std::mem::take(&mut environment.unread).into_keys() {
+            environment.ignore(IgnoreReason::Unknown, variable);
         }
         Ok(environment)
     }
 
+    fn take(&mut self, variable: &str) -> Result<Option<String>, String> {
+        let value = self.unread.remove(variable).map(OsString::into_string);
+        let value = value.transpose();
+        value.map_err(|_| format!("the variable {variable} is not UTF-8"))
+    }
+
+    fn ignore(&mut self, reason: IgnoreReason, variable: String) {
+        self.ignored.entry(reason).or_default().push(variable);
+    }
+
+    fn set(&mut self, name: &str, value: String, variable: &str) {
+        self.settings.insert(name.to_owned(), value);
+        self.origins.insert(name.to_owned(), variable.to_owned());
+    }
+
+    fn read_settings(&mut self) -> Result<(), String> {
+        let mut variables: Vec<String> = self.unread.keys().cloned().collect();
+        // Bitnami's image, too, prefers the shorter name.
+        variables.sort_by_key(|variable| variable.starts_with(BITNAMI_PREFIX));
+        for variable in variables {
+            let Some(name) = kafkas_name(&variable).filter(|name| is_broker_config(name)) else {
+                continue;
+            };
+            let value = self.take(&variable)?.unwrap_or_default();
+            if self.settings.contains_key(&name) {
+                self.ignore(IgnoreReason::OtherVariable, variable);
+            } else {
+                self.set(&name, value, &variable);
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads the host and the ports that the wurstmeister image takes in place of listeners.
+    fn read_advertised_host(&mut self) -> Result<(), String> {
+        let Some(host) = self.take(ADVERTISED_HOST)? else {
+            return Ok(());
+        };
+        if self.settings.contains_key(ADVERTISED) {
+            self.ignore(IgnoreReason::OtherVariable, ADVERTISED_HOST.into());
+            return Ok(());
+        }
+        // Port 0 advertises the port that is open.
+        let port = self.take_port("KAFKA_ADVERTISED_PORT")?.unwrap_or(0);
+        let advertised = format!("PLAINTEXT://{}:{port}", host.trim());
+        self.set(ADVERTISED, advertised, ADVERTISED_HOST);
+        if !self.settings.contains_key(LISTENERS) {
+            let port = self.take_port("KAFKA_PORT")?.unwrap_or(9092);
+            self.set(LISTENERS, format!("PLAINTEXT://:{port}"), ADVERTISED_HOST);
+        }
+        Ok(())
+    }
+
+    fn take_port(&mut self, variable: &str) -> Result<Option<u16>, String> {
+        match self.take(variable)? {
+            // Kubernetes sets KAFKA_PORT=tcp://… where a service is called kafka.
+            Some(text) if text.starts_with("tcp://") => {
+                self.ignore(IgnoreReason::Unknown, variable.to_owned());
+                Ok(None)
+            }
+            Some(text) => match text.trim().parse() {
+                Ok(port) => Ok(Some(port)),
+                Err(_) => Err(format!("{variable}: {text} is no port")),
+            },
+            None => Ok(None),
+        }
+    }
+
+    /// Adds what the images assume where a compose file leaves it out.
+    fn add_default_listeners(&mut self) {
+        let is_bitnami = |variable: &str| variable.starts_with(BITNAMI_PREFIX);
+        if !self.settings.contains_key(LISTENERS)
+            && let Some(advertised) = self.settings.get(ADVERTISED)
+        {
+            let variable = self.origins[ADVERTISED].clone();
+            let opened: Vec<String> = advertised.split(',').map(on_all_addresses).collect();
+            let opened = match &opened[..] {
+                // Bitnami's image listens there, whichever port is forwarded to it.
+                [only] if is_bitnami(&variable) && only.starts_with("PLAINTEXT://") => {
+                    "PLAINTEXT://:9092".to_owned()
+                }
+                _ => opened.join(","),
+            };
+            self.set(LISTENERS, opened, &variable);
+        }
+        let origin = self.origins.get(LISTENERS).filter(|one| is_bitnami(one));
+        let Some(variable) = origin.cloned() else {
+            return;
+        };
+        let listeners = self.settings[LISTENERS].clone();
+        let names = listeners.split(',').filter_map(|one| one.split_once("://"));
+        let has = |wanted: &str| names.clone().any(|(name, _)| name.trim() == wanted);
+        let has_protocol = self.settings.contains_key("security.inter.broker.protocol");
+        for (setting, name, applies) in [
+            ("controller.listener.names", "CONTROLLER", true),
+            ("inter.broker.listener.name", "INTERNAL", !has_protocol),
+        ] {
+            if applies && has(name) && !self.settings.contains_key(setting) {
+                self.set(setting, name.to_owned(), &variable);
+            }
+        }
+    }
+
+    fn read_cluster_id(&mut self) -> Result<(), String> {
+        for variable in CLUSTER_ID_VARIABLES {
+            let Some(value) = self.take(variable)? else {
+                continue;
+            };
+            let id = value.trim();
+            if self.cluster_id.is_some() {
+                self.ignore(IgnoreReason::OtherVariable, variable.to_owned());
+            } else if id.len() > MAX_CLUSTER_ID_BYTES || id.contains(char::is_control) {
+                return Err(format!(
+                    "{variable}: a cluster id is one line of at most {MAX_CLUSTER_ID_BYTES} bytes"
+                ));
+            } else {
+                self.cluster_id = Some((variable.to_owned(), id.to_owned()));
+            }
+        }
+        Ok(())
+    }
+
+    /// Drops a setting that the command line or the start file has, too.
+    pub fn forget(&mut self, name: &str) {
+        self.settings.remove(name);
+        if let Some(variable) = self.origins.remove(name)
+            && !self.origins.values().any(|other| *other == variable)
+        {
+            self.ignore(IgnoreReason::Overridden, variable);
+        }
+    }
+
     /// Drops what says where brokers listen, because somebody else says it.
     pub fn forget_listeners(&mut self) {
-        let is_other = |name: &str| !LISTENER_SETTINGS.contains(&name);
-        self.settings.retain(|name, _| is_other(name));
-        self.variables.retain(|_, name| is_other(name));
+        LISTENER_SETTINGS.iter().for_each(|name| self.forget(name));
     }
 
     /// Whether it describes a single broker.
@@ -69,23 +227,32 @@ impl Environment {
             .any(|name| self.settings.contains_key(*name))
     }
 
-    /// Says once which variables count.
+    /// Says which variables count, and which do not. The cluster names the settings that it takes and does not obey.
     pub fn log(&self) {
-        if !self.variables.is_empty() {
-            let names: Vec<&str> = self.variables.keys().map(String::as_str).collect();
-            tracing::info!("settings from the environment: {}", names.join(", "));
+        let origins = self.origins.iter();
+        let obeyed = origins.filter(|(name, _)| without_effect([name.as_str()]).is_empty());
+        let mut used: Vec<&str> = obeyed.map(|(_, variable)| variable.as_str()).collect();
+        used.sort_unstable();
+        used.dedup();
+        if !used.is_empty() {
+            tracing::info!("settings from the environment: {}", used.join(", "));
+        }
+        for (reason, variables) in &self.ignored {
+            let why = match reason {
+                IgnoreReason::Unknown => "are no broker configurations of Apache Kafka 4.4",
+                IgnoreReason::Empty => "are empty",
+                IgnoreReason::OtherVariable => "another variable overrides",
+                IgnoreReason::Overridden => "the command line or the start file overrides",
+            };
+            let variables = variables.join(", ");
+            tracing::warn!("ignoring variables that {why}: {}", one_line(&variables));
         }
     }
 }
 
-/// The variable and the broker configuration that it sets.
-fn setting(variable: &str) -> Option<(String, String)> {
-    let name = kafkas_name(variable)?;
-    is_broker_config(&name).then(|| (variable.to_owned(), name))
-}
-
 fn kafkas_name(variable: &str) -> Option<String> {
-    let name = variable.strip_prefix("KAFKA_")?.to_lowercase();
+    let name = variable.strip_prefix(BITNAMI_PREFIX);
+    let name = name.or(variable.strip_prefix("KAFKA_"))?.to_lowercase();
     let name = name.replace('_', ".").replace("...", "-");
     Some(name.replace("..", "_"))
 }
@@ -124,12 +291,69 @@ mod tests {
             ("KAFKA_VERSION", "4.4.0"),
             ("KAFKA_LOG4J_OPTS", "x"),
             ("KAFKA_JMX_PORT", "9999"),
-            ("KAFKA_CFG_LISTENERS", "PLAINTEXT://:9092"),
+            ("KAFKA_CFG_ZOOKEEPER_CONNECT", "zookeeper:2181"),
             ("KAFKA_NUM_PARTITIONS", " "),
             ("LOG_RETENTION_MS", "1"),
             ("KAFKA_LOG_RETENTION_MS", "7"),
         ];
         assert_eq!(settings(&shell), ["log.retention.ms=7"]);
+        let ignored = read(&shell).ignored;
+        assert_eq!(ignored[&IgnoreReason::Unknown].len(), 7);
+        assert_eq!(ignored[&IgnoreReason::Empty], ["KAFKA_NUM_PARTITIONS"]);
+    }
+
+    #[test]
+    fn bitnamis_prefix_counts_unless_the_shorter_name_is_set() {
+        let variables = [
+            ("KAFKA_CFG_NUM_PARTITIONS", "2"),
+            ("KAFKA_CFG_LOG_RETENTION_MS", "1"),
+            ("KAFKA_LOG_RETENTION_MS", "7"),
+        ];
+        assert_eq!(
+            settings(&variables),
+            ["log.retention.ms=7", "num.partitions=2"]
+        );
+        let ignored = &read(&variables).ignored[&IgnoreReason::OtherVariable];
+        assert_eq!(ignored, &["KAFKA_CFG_LOG_RETENTION_MS"]);
+    }
+
+    #[test]
+    fn bitnamis_listeners_have_its_defaults() {
+        let advertised = (
+            "KAFKA_CFG_ADVERTISED_LISTENERS",
+            "PLAINTEXT://localhost:29092",
+        );
+        assert_eq!(settings(&[advertised])[1], "listeners=PLAINTEXT://:9092");
+        let listeners = "INTERNAL://:1,CONTROLLER://:2";
+        assert_eq!(
+            settings(&[("KAFKA_CFG_LISTENERS", listeners)])[..2],
+            [
+                "controller.listener.names=CONTROLLER",
+                "inter.broker.listener.name=INTERNAL"
+            ]
+        );
+        assert_eq!(settings(&[("KAFKA_LISTENERS", listeners)]).len(), 1);
+    }
+
+    #[test]
+    fn an_advertised_host_name_stands_for_listeners() {
+        let host = ("KAFKA_ADVERTISED_HOST_NAME", "kafka");
+        assert_eq!(
+            settings(&[host, ("KAFKA_PORT", "tcp://10.0.0.1:1")]),
+            [
+                "advertised.listeners=PLAINTEXT://kafka:0",
+                "listeners=PLAINTEXT://:9092"
+            ]
+        );
+        assert_eq!(
+            settings(&[host, ("KAFKA_ADVERTISED_PORT", "1"), ("KAFKA_PORT", "2")]),
+            [
+                "advertised.listeners=PLAINTEXT://kafka:1",
+                "listeners=PLAINTEXT://:2"
+            ]
+        );
+        let named = [host, ("KAFKA_ADVERTISED_LISTENERS", "A://a:1")];
+        assert_eq!(settings(&named)[0], "advertised.listeners=A://a:1");
     }
 
     #[test]
@@ -163,6 +387,7 @@ mod tests {
         assert!(environment.is_of_one_broker());
         environment.forget_listeners();
         assert!(environment.settings.keys().eq(["node.id"]));
-        assert!(environment.variables.keys().eq(["KAFKA_NODE_ID"]));
+        assert!(environment.origins.values().eq(["KAFKA_NODE_ID"]));
+        assert_eq!(environment.ignored[&IgnoreReason::Overridden].len(), 2);
     }
 }

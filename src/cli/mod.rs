@@ -1,4 +1,5 @@
-//! The command line: `klar`, `klar serve`, `klar ctl …`, `klar copy`, `klar dump FILE`, `klar sim`.
+//! The command line: `klar`, `klar serve`, `klar ctl …`, `klar copy`, `klar dump FILE`, `klar sim`, and the tools of
+//! Kafka's images.
 //!
 //! Prints what was asked for on stdout and everything else on stderr. It decides nothing about Kafka.
 
@@ -10,6 +11,7 @@ mod environment;
 mod events;
 mod files;
 mod groups;
+mod initial_topics;
 mod interrupt;
 mod options;
 #[cfg(feature = "plants")]
@@ -19,6 +21,7 @@ mod produce;
 mod serve;
 mod sim;
 mod start_files;
+mod tools;
 mod transactions;
 mod transfer;
 #[cfg(feature = "window")]
@@ -178,7 +181,11 @@ fn without(command: Command, hidden: &[&str]) -> Command {
 
 /// Runs what the arguments ask for.
 pub fn main() -> ExitCode {
-    let arguments = Arguments::read(std::env::args_os()).unwrap_or_else(|error| error.exit());
+    let line: Vec<OsString> = std::env::args_os().collect();
+    if let Some(code) = tools::run(&line) {
+        return code;
+    }
+    let arguments = Arguments::read(line).unwrap_or_else(|error| error.exit());
     write_logs_to_stderr();
     match arguments.verb {
         Some(Verb::Serve) => serve::run(&arguments.options),

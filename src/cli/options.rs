@@ -6,7 +6,8 @@ use std::path::PathBuf;
 use clap::{Args, ValueEnum};
 
 use super::environment::Environment;
-use crate::cluster::{Advertise, ClusterConfig, MAX_BROKERS, StartFile};
+use super::initial_topics::InitialTopic;
+use crate::cluster::{Advertise, ClusterConfig, MAX_BROKERS, StartExtras, StartFile};
 use crate::inspect::{Command, Durability, StartFrom};
 
 /// The port clients try first, for a directory that had none.
@@ -55,6 +56,13 @@ pub enum DurabilityChoice {
     Memory,
 }
 
+/// What the options, the start file and the environment ask for together.
+pub struct StartRequest {
+    pub config: ClusterConfig,
+    pub extras: StartExtras,
+    pub topics: Vec<InitialTopic>,
+}
+
 impl Options {
     /// The directory these options name, whether or not a klar runs on it.
     pub fn directory(&self) -> Result<PathBuf, String> {
@@ -79,7 +87,7 @@ impl Options {
 
     /// What to start. The start file adds brokers and settings; applying it would undo what options say against it, so a
     /// contradiction is refused.
-    pub fn cluster(&self) -> Result<ClusterConfig, String> {
+    pub fn cluster(&self) -> Result<StartRequest, String> {
         let file = match self.apply_start()? {
             Some(Command::ApplyStart { from }) => {
                 let file = StartFile::read(&from);
@@ -99,13 +107,18 @@ impl Options {
         }
         let environment = self.environment(&file)?;
         let one = environment.is_of_one_broker().then_some(1);
+        let mut origins = environment.origins;
+        if let Some(path) = &self.start {
+            let origin = |name: &String| (name.clone(), path.display().to_string());
+            origins.extend(file.settings.keys().map(origin));
+        }
         let settings = environment.settings.into_iter().chain(file.settings);
         let data_dir = if self.ephemeral {
             None
         } else {
             Some(self.directory()?)
         };
-        Ok(ClusterConfig {
+        let config = ClusterConfig {
             data_dir,
             listen: self.listen,
             port: self.port.unwrap_or(DEFAULT_PORT),
@@ -117,6 +130,16 @@ impl Options {
             },
             settings: settings.chain(self.settings.iter().cloned()).collect(),
             stay_after_crash: false,
+        };
+        let extras = StartExtras {
+            advertise: self.advertise.clone(),
+            cluster_id: environment.cluster_id,
+            origins,
+        };
+        Ok(StartRequest {
+            config,
+            extras,
+            topics: environment.topics,
         })
     }
 
@@ -130,6 +153,11 @@ impl Options {
         if by_options || set.iter().any(|name| name.ends_with("listeners")) {
             environment.forget_listeners();
         }
+        for name in &set {
+            environment.forget(name);
+        }
+        let in_file = |name: &String| file.topics.iter().any(|topic| topic.name == *name);
+        environment.topics.retain(|topic| !in_file(&topic.name));
         // What is only advertised is still opened where the options say.
         if by_options && set.iter().any(|name| *name == "listeners") {
             tracing::warn!("--listen and --port count only for listeners that no setting names");

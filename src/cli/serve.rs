@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use serde::Serialize;
 
+use super::initial_topics;
 use super::options::Options;
 use crate::cluster::{Cluster, ClusterEnd, PortChoice, going_down};
 use crate::inspect::{one_line, open_to_others};
@@ -75,10 +76,10 @@ pub fn start(options: &Options, has_window: bool) -> Result<Cluster, String> {
 
 /// The same, with the ports to take unless `--port` names one.
 pub fn start_on(options: &Options, has_window: bool, ports: PortChoice) -> Result<Cluster, String> {
-    let mut config = options.cluster()?;
-    config.stay_after_crash = has_window;
+    let mut request = options.cluster()?;
+    request.config.stay_after_crash = has_window;
     let ports = options.port.map_or(ports, |_| PortChoice::Configured);
-    let started = Cluster::start_advertised(config, ports, options.advertise.as_ref());
+    let started = Cluster::start_with(request.config, ports, &request.extras);
     let cluster = started.map_err(|error| error.to_string())?;
     // Who reads that klar is ready may stop it at once.
     cluster.stop_on_signals();
@@ -87,6 +88,7 @@ pub fn start_on(options: &Options, has_window: bool, ports: PortChoice) -> Resul
             "klar: open to other machines: {open}. There is no password: whoever reaches that can read, write and delete everything."
         ));
     }
+    initial_topics::create(&cluster, request.topics)?;
     Ok(cluster)
 }
 

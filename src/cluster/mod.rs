@@ -32,6 +32,7 @@ mod transfers;
 mod way;
 mod wires;
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -47,6 +48,7 @@ pub(crate) use listeners::SETTINGS as LISTENER_SETTINGS;
 pub(crate) use signals::Signals;
 pub use start::StartError;
 pub(crate) use start_file::StartFile;
+pub(crate) use way::{Driver, Turn};
 
 use crate::inspect::Durability;
 
@@ -92,6 +94,26 @@ pub(crate) struct Advertise {
     pub host: String,
     /// The port of broker 1, open and told; broker n has the one n − 1 above.
     pub port: u16,
+}
+
+/// What the program adds to a [`ClusterConfig`].
+#[derive(Debug, Clone, Default)]
+pub(crate) struct StartExtras {
+    pub advertise: Option<Advertise>,
+    /// A variable and its value, which a new directory takes as its cluster id.
+    pub cluster_id: Option<(String, String)>,
+    /// The variable or file that a setting comes from, for messages about that setting.
+    pub origins: BTreeMap<String, String>,
+}
+
+impl StartExtras {
+    /// A message about a setting, after the setting's origin.
+    fn with_origin(&self, setting: &str, message: impl std::fmt::Display) -> String {
+        match self.origins.get(setting) {
+            Some(origin) => format!("{origin}: {message}"),
+            None => message.to_string(),
+        }
+    }
 }
 
 /// What stays the same while a cluster runs.
@@ -159,7 +181,7 @@ impl Cluster {
     /// # Errors
     /// The directory is in use or cannot be opened, or no port can.
     pub fn start(config: ClusterConfig) -> Result<Cluster, StartError> {
-        start::start(config, PortChoice::Configured, None)
+        start::start(config, PortChoice::Configured, &StartExtras::default())
     }
 
     /// As [`Cluster::start`], but brokers listen where they did when the directory was last used, as far as those
@@ -168,16 +190,16 @@ impl Cluster {
     /// # Errors
     /// As [`Cluster::start`].
     pub fn start_again(config: ClusterConfig) -> Result<Cluster, StartError> {
-        start::start(config, PortChoice::Last, None)
+        start::start(config, PortChoice::Last, &StartExtras::default())
     }
 
-    /// As one of the two above, with one more listener.
-    pub(crate) fn start_advertised(
+    /// As one of the two above, with what only the program can ask for.
+    pub(crate) fn start_with(
         config: ClusterConfig,
         ports: PortChoice,
-        advertise: Option<&Advertise>,
+        extras: &StartExtras,
     ) -> Result<Cluster, StartError> {
-        start::start(config, ports, advertise)
+        start::start(config, ports, extras)
     }
 
     /// From now on the program exits when the cluster has ended, whatever its main thread does.

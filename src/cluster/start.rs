@@ -23,12 +23,12 @@ use super::picture::fuse_topics::FusedTopics;
 use super::picture::show::Show;
 use super::wires::EVENTS_QUEUED;
 use super::{
-    Advertise, Cluster, ClusterConfig, ClusterEnd, ClusterFacts, ClusterLink, MAX_BROKERS,
-    PortChoice, Running, TIME_LIMIT, chance, ephemeral,
+    Cluster, ClusterConfig, ClusterEnd, ClusterFacts, ClusterLink, MAX_BROKERS, PortChoice,
+    Running, StartExtras, TIME_LIMIT, chance, ephemeral,
 };
-use crate::broker::without_effect;
+use crate::broker::{BrokerSettings, without_effect};
 use crate::ids::{BrokerId, Time, TopicId};
-use crate::inspect::{Durability, EventKind, Focus, shell_word};
+use crate::inspect::{Durability, EventKind, Focus, one_line, shell_word};
 use crate::runtime::{BindError, Clock, Ended, Told, connections_allowed, raise_limit};
 use crate::storage::{DirLock, Identity, Ports, RealDisk, Roster, StorageError};
 use crate::system;
@@ -96,26 +96,56 @@ impl Drop for Home {
 }
 
 /// Names each setting that klar takes without obeying it.
-fn tell_ignored(settings: &[(String, String)]) {
+fn tell_ignored(settings: &[(String, String)], extras: &StartExtras) {
     for (name, why) in without_effect(settings.iter().map(|(name, _)| name.as_str())) {
-        tracing::warn!("{name} has no effect: {why}");
+        let message = extras.with_origin(name, format!("{name} has no effect: {why}"));
+        tracing::warn!("{}", one_line(&message));
     }
+}
+
+/// Refuses a bad value under the name of its variable or file. The brokers would report it as one of `--set`.
+fn check_values(settings: &[(String, String)], extras: &StartExtras) -> Result<(), StartError> {
+    let settings = settings.iter().map(|(name, value)| (&**name, &**value));
+    let settings = settings.filter(|(name, _)| extras.origins.contains_key(*name));
+    match BrokerSettings::new(BrokerId(1), settings) {
+        Ok(_) => Ok(()),
+        Err(bad) => Err(StartError::Broker(extras.with_origin(&bad.name, &bad))),
+    }
+}
+
+/// A directory keeps its cluster id, whichever one is asked for.
+fn identity(dir: &Path, extras: &StartExtras) -> Result<Identity, StartError> {
+    let wanted = extras.cluster_id.as_ref();
+    let new_id = || wanted.map_or_else(new_cluster_id, |(_, id)| id.clone());
+    let identity = Identity::load_or_create(&mut RealDisk::default(), dir, new_id)?;
+    match wanted {
+        Some((variable, id)) if *id == identity.cluster_id => {
+            tracing::info!("the cluster id is that of {variable}");
+        }
+        Some((variable, _)) => tracing::warn!(
+            "{variable} has no effect: the data directory belongs to the cluster {}",
+            one_line(&identity.cluster_id)
+        ),
+        None => {}
+    }
+    Ok(identity)
 }
 
 /// Starts a cluster.
 pub fn start(
     config: ClusterConfig,
     choice: PortChoice,
-    advertise: Option<&Advertise>,
+    extras: &StartExtras,
 ) -> Result<Cluster, StartError> {
-    let refused = |why: Refused| StartError::Broker(why.to_string());
-    let mut plan = Plan::new(&config, advertise).map_err(refused)?;
+    let refused = |why: Refused| StartError::Broker(extras.with_origin(why.setting, &why));
+    let mut plan = Plan::new(&config, extras.advertise.as_ref()).map_err(refused)?;
+    check_values(&config.settings, extras)?;
     if choice == PortChoice::Temporary {
         plan.take_any_ports();
     }
     let connections = connections_allowed(raise_limit());
     let home = Home::open(config.data_dir.as_deref())?;
-    let identity = Identity::load_or_create(&mut RealDisk::default(), &home.dir, new_cluster_id)?;
+    let identity = identity(&home.dir, extras)?;
     let roster = roster(&home.dir, &config)?;
     let count = u16::try_from(roster.brokers.len()).unwrap_or(u16::MAX);
     let had = if choice == PortChoice::Last {
@@ -160,7 +190,7 @@ pub fn start(
         brokers.launch(id, listening, usize::from(count))?;
     }
     let (brokers, early, reports) = wait_until_ready(brokers, queued_reports)?;
-    tell_ignored(&settings);
+    tell_ignored(&settings, extras);
     let started = Started {
         brokers,
         early,

@@ -13,7 +13,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::broker::{klar, scratch};
+use crate::broker::{Broker, klar, scratch};
 use crate::install;
 
 const DOCKER: &str = "/var/run/docker.sock";
@@ -368,4 +368,55 @@ fn another_command_runs_instead() {
     let mut run = engine.command(&["run", "--rm", "klar", "klar", "--version"]);
     let version = succeeded(&run.output().unwrap());
     assert!(version.contains(env!("CARGO_PKG_VERSION")), "{version}");
+}
+
+#[test]
+fn health_checks_and_init_containers_find_their_tools() {
+    let Some(engine) = Engine::get() else { return };
+    let variables = [
+        "--env",
+        "KAFKA_CFG_LISTENERS=PLAINTEXT://:9092,CONTROLLER://:9093",
+    ];
+    let container = engine.run(&variables, &[]);
+    container.wait_until_healthy();
+    let script = include_str!("image-tools");
+    succeeded(&container.exec(&["sh", "-ec", script, "sh", "localhost", "9092"]));
+}
+
+/// This needs no engine.
+#[test]
+fn klars_tools_print_what_apache_kafkas_print() {
+    let broker = Broker::start("image-tools", 1, &[]);
+    let both = |name: &str, class: &str, options: &str| {
+        let mut ours = Command::new(klar());
+        ours.arg0(name);
+        let theirs = install::tool(&format!("org.apache.kafka.tools.{class}"));
+        [ours, theirs].map(|mut command| {
+            let command = command.args(["--bootstrap-server", &broker.bootstrap]);
+            let output = command.args(options.split_whitespace()).output().unwrap();
+            let printed = String::from_utf8(output.stdout).unwrap();
+            (output.status.code(), printed)
+        })
+    };
+    broker.ctl_ok(&["topics", "create", "a.b", "--partitions", "2"]);
+    for options in [
+        "--list",
+        "--list --topic missing",
+        "--describe",
+        "--describe --topic missing",
+        "--create --topic a.b",
+        "--create --topic a.b --if-not-exists",
+        "--create --topic c --replication-factor 2",
+        "--create --topic c --replication-factor 0",
+    ] {
+        let [ours, theirs] = both("kafka-topics", "TopicCommand", options);
+        assert_eq!(ours, theirs, "{options}");
+    }
+    let versions = both("kafka-broker-api-versions", "BrokerApiVersionsCommand", "");
+    let [ours, theirs] = versions.map(|(code, printed)| {
+        let supported = printed.lines().filter(|line| !line.contains("UNSUPPORTED"));
+        let lines = supported.map(|line| line.trim_end_matches(',').to_owned());
+        (code, lines.collect::<Vec<_>>())
+    });
+    assert_eq!(ours, theirs);
 }

@@ -4,6 +4,7 @@
 
 mod brokers;
 mod client;
+mod compose;
 mod consumers;
 mod copying;
 mod crowds;

@@ -46,7 +46,7 @@ const EXTERNAL: &str = "EXTERNAL";
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{setting}{}: {why}", shown(value))]
 pub struct Refused {
-    setting: &'static str,
+    pub setting: &'static str,
     /// Empty where it was not set.
     value: String,
     why: String,

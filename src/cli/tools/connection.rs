@@ -1,0 +1,134 @@
+//! A tool's connection to a cluster: klar's own client, with one deadline for all requests.
+
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+
+use tokio::runtime::{Builder, LocalOptions};
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::ToolError;
+use crate::access::{self, Access};
+use crate::client::{Admin, AdminRequest, Call, CallError, Caller};
+use crate::cluster::{Driver, Turn};
+use crate::wire::messages::metadata::{MetadataRequest, MetadataResponse};
+use crate::wire::{ApiKey, DecodeError, Reader};
+
+/// How long Kafka's tools wait for a cluster: the default of `default.api.timeout.ms`.
+pub const API_TIMEOUT: Duration = Duration::from_secs(60);
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+const CLIENT_ID: &str = "klar-tools";
+
+pub struct ToolConnection {
+    access: Access,
+    driver: Driver,
+    caller: Caller,
+    timeout: Duration,
+    deadline: Instant,
+}
+
+/// Runs `work` on this thread.
+pub fn block_on<T>(work: impl Future<Output = Result<T, ToolError>>) -> Result<T, ToolError> {
+    let mut builder = Builder::new_current_thread();
+    let runtime = builder.enable_all().build_local(LocalOptions::default())?;
+    let result = runtime.block_on(work);
+    // A name lookup that timed out cannot be cancelled.
+    runtime.shutdown_background();
+    result
+}
+
+impl ToolConnection {
+    pub fn new(
+        bootstrap: &str,
+        config: Option<&Path>,
+        timeout: Duration,
+    ) -> Result<ToolConnection, ToolError> {
+        let access = Access::open(Some(bootstrap), config)?;
+        let driver = Driver::to(access.clone());
+        Ok(ToolConnection {
+            access,
+            caller: Caller::new(driver.links(CLIENT_ID)),
+            driver,
+            timeout,
+            deadline: Instant::now() + timeout,
+        })
+    }
+
+    /// Tries each bootstrap server once. The client would retry until the deadline, and lose the reason.
+    pub async fn dial(&self) -> io::Result<()> {
+        let mut result = Ok(());
+        for server in &self.access.servers {
+            let dialed = timeout_at(self.deadline, self.access.dial(server)).await;
+            let silent = || io::Error::other(format!("{server} did not answer in time."));
+            result = dialed.unwrap_or_else(|_| Err(silent())).map(drop);
+            if !result.as_ref().is_err_and(is_temporary) {
+                break;
+            }
+        }
+        result
+    }
+
+    /// Waits for a bootstrap server to start. Init containers rely on this when they run beside the broker.
+    pub async fn wait_for_broker(&self) -> Result<(), ToolError> {
+        loop {
+            match self.dial().await {
+                Err(error) if is_temporary(&error) => {
+                    if !self.pause().await {
+                        let seconds = self.timeout.as_secs();
+                        let why = format!("Timed out after {seconds} s. {error}");
+                        return Err(ToolError::Failed(why));
+                    }
+                }
+                result => return Ok(result?),
+            }
+        }
+    }
+
+    /// Waits before another attempt; false if no time is left for one.
+    pub async fn pause(&self) -> bool {
+        sleep(RETRY_PAUSE).await;
+        Instant::now() + RETRY_PAUSE < self.deadline
+    }
+
+    pub async fn call<T>(
+        &mut self,
+        call: Call,
+        decode: fn(&mut Reader, i16) -> Result<T, DecodeError>,
+    ) -> Result<T, CallError> {
+        self.caller.call(call);
+        while Instant::now() < self.deadline {
+            self.driver.next_event(&mut self.caller).await;
+            if let Some(reply) = self.caller.poll_reply() {
+                let (mut reader, version) = reply?;
+                let response = decode(&mut reader, version);
+                return response.map_err(|error| CallError::Malformed(error.to_string()));
+            }
+        }
+        Err(CallError::TimedOut {
+            waited_ms: self.timeout.as_millis() as i64,
+            last: "check that the brokers' advertised addresses can be reached from here".into(),
+        })
+    }
+
+    /// The brokers, and all topics if `with_topics`.
+    pub async fn metadata(&mut self, with_topics: bool) -> Result<MetadataResponse, CallError> {
+        let request = MetadataRequest {
+            topics: (!with_topics).then(Vec::new),
+            ..MetadataRequest::default()
+        };
+        let call = Call::new(ApiKey::Metadata, move |w, v| request.encode(w, v));
+        self.call(call, MetadataResponse::decode).await
+    }
+
+    pub async fn administer(&self, request: AdminRequest) -> Result<(), CallError> {
+        let driver = Driver::to(self.access.clone());
+        let mut admin = Admin::new(driver.links(CLIENT_ID));
+        admin.request(driver.now(), request);
+        let turn = |admin: &mut Admin, _| admin.poll_answer().map_or(Turn::Waits, Turn::Over);
+        driver.drive(&mut admin, turn).await.1.map(drop)
+    }
+}
+
+fn is_temporary(error: &io::Error) -> bool {
+    !access::failure(error).is_some_and(|trouble| trouble.is_final)
+}

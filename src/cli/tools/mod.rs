@@ -1,0 +1,80 @@
+//! The commands that health checks and init containers call in Kafka's images. klar is one of them when it is started
+//! under that name, and its image has links with these names.
+//!
+//! Each has the few options that compose files use, with the output and the exit codes of the original. Any other option is
+//! refused.
+
+mod api_versions;
+mod connection;
+mod cub;
+mod netcat;
+mod topics;
+
+use std::ffi::OsString;
+use std::path::Path;
+use std::process::ExitCode;
+
+use clap::Parser;
+
+use super::control::CtlError;
+use crate::access::ConfigError;
+use crate::client::CallError;
+use crate::inspect::one_line;
+
+/// Why a tool fails.
+#[derive(Debug, thiserror::Error)]
+enum ToolError {
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    #[error(transparent)]
+    Call(#[from] CallError),
+    #[error(transparent)]
+    Io(#[from] std::io::Error),
+    #[error(transparent)]
+    Output(#[from] CtlError),
+    #[error("{0}")]
+    Failed(String),
+}
+
+/// Runs the tool that the command line begins with; `None` if it begins with another name.
+pub fn run(line: &[OsString]) -> Option<ExitCode> {
+    let name = Path::new(line.first()?).file_name()?.to_str()?;
+    let tool = match name.strip_suffix(".sh").unwrap_or(name) {
+        "kafka-topics" => topics::run,
+        "kafka-broker-api-versions" => api_versions::run,
+        "cub" => cub::run,
+        "nc" => netcat::run,
+        _ => return None,
+    };
+    super::write_logs_to_stderr();
+    Some(tool(line))
+}
+
+/// Reads a tool's command line, or exits with `usage_code`.
+fn parse_or_exit<T: Parser>(line: &[OsString], usage_code: i32) -> T {
+    T::try_parse_from(line).unwrap_or_else(|error| {
+        if !error.use_stderr() {
+            error.exit();
+        }
+        // The tip after the first paragraph would suggest unrelated options.
+        let text = error.to_string();
+        for line in text.lines().take_while(|line| !line.is_empty()) {
+            eprintln!("{}", one_line(line));
+        }
+        let command = T::command();
+        let name = command.get_name();
+        eprintln!("This is klar's {name}, which has only what --help lists.");
+        std::process::exit(usage_code)
+    })
+}
+
+/// Reports a failure on stderr.
+fn exit_code(tool: &str, result: Result<(), ToolError>) -> ExitCode {
+    match result {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("{tool}: {}", one_line(&error.to_string()));
+            ExitCode::FAILURE
+        }
+    }
+}

@@ -1,0 +1,263 @@
+//! `kafka-topics` with `--list`, `--create` and `--describe`.
+//!
+//! Unlike Kafka's, `--describe` sorts a topic's configurations by name and does not show reassignments.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use clap::{ArgGroup, Parser};
+use regex_automata::meta::Regex;
+
+use super::connection::{API_TIMEOUT, ToolConnection, block_on};
+use super::{ToolError, parse_or_exit};
+use crate::cli::options::setting;
+use crate::cli::print::print_line;
+use crate::client::{AdminRequest, Call, CallError};
+use crate::inspect::one_line;
+use crate::wire::messages::describe_configs::{
+    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
+};
+use crate::wire::messages::describe_topic_partitions::{
+    DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
+    DescribeTopicPartitionsResponsePartition as DescribedPartition,
+    DescribeTopicPartitionsResponseTopic as DescribedTopic, TopicRequest,
+};
+use crate::wire::{ApiKey, ErrorCode};
+
+/// The resource type of a topic in DescribeConfigs.
+const TOPIC_RESOURCE: i8 = 2;
+/// The source of a configuration that nobody has set.
+const DEFAULT_CONFIG: i8 = 5;
+/// Partitions of one topic that are described.
+const MAX_PARTITIONS: usize = 1_000_000;
+const COLLISION_WARNING: &str = "WARNING: Due to limitations in metric names, topics with a period ('.') or underscore \
+    ('_') could collide. To avoid issues it is best to use either, but not both.";
+
+/// List, create or describe topics. `klar ctl topics` also changes and deletes them
+#[derive(Debug, Parser)]
+#[command(name = "kafka-topics", version)]
+#[command(group(ArgGroup::new("action").required(true).args(["list", "create", "describe"])))]
+struct TopicsArguments {
+    /// The brokers to connect to
+    #[arg(long, value_name = "HOST:PORT")]
+    bootstrap_server: String,
+    /// A client.properties file, for TLS and SASL
+    #[arg(long, value_name = "FILE")]
+    command_config: Option<PathBuf>,
+    /// Print the names of topics
+    #[arg(long)]
+    list: bool,
+    /// Create a topic
+    #[arg(long, requires = "topic")]
+    create: bool,
+    /// Print the configurations and partitions of topics
+    #[arg(long)]
+    describe: bool,
+    /// The topic to create, or a regular expression for those to list or describe
+    #[arg(long)]
+    topic: Option<String>,
+    /// Partitions of the new topic [default: the broker's num.partitions]
+    #[arg(long, value_name = "N", conflicts_with_all = ["list", "describe"], allow_negative_numbers = true)]
+    partitions: Option<i32>,
+    /// Replicas of the new topic [default: the broker's default.replication.factor]
+    #[arg(long, value_name = "N", conflicts_with_all = ["list", "describe"], allow_negative_numbers = true)]
+    replication_factor: Option<i16>,
+    /// A configuration of the new topic; may be repeated
+    #[arg(long, value_name = "KEY=VALUE", conflicts_with_all = ["list", "describe"], value_parser = setting)]
+    config: Vec<(String, String)>,
+    /// Succeed if the topic to create exists
+    #[arg(long, conflicts_with_all = ["list", "describe"])]
+    if_not_exists: bool,
+    /// Succeed if the topic to describe does not exist
+    #[arg(long, conflicts_with_all = ["list", "create"])]
+    if_exists: bool,
+    /// Leave out Kafka's own topics
+    #[arg(long, conflicts_with = "create")]
+    exclude_internal: bool,
+}
+
+pub fn run(line: &[OsString]) -> ExitCode {
+    let Err(error) = block_on(execute(parse_or_exit(line, 1))) else {
+        return ExitCode::SUCCESS;
+    };
+    // Kafka prints this on stdout, too. The exit code remains if nobody reads it.
+    let error = error.to_string();
+    let _ = print_line(&format!(
+        "Error while executing topic command : {}",
+        one_line(&error)
+    ));
+    ExitCode::FAILURE
+}
+
+async fn execute(arguments: TopicsArguments) -> Result<(), ToolError> {
+    let config = arguments.command_config.as_deref();
+    let mut connection = ToolConnection::new(&arguments.bootstrap_server, config, API_TIMEOUT)?;
+    if arguments.create {
+        return create(&connection, arguments).await;
+    }
+    let names = matching_topics(&mut connection, &arguments).await?;
+    if names.is_empty() {
+        return match &arguments.topic {
+            _ if arguments.list => Ok(print_line("")?),
+            Some(topic) if !arguments.if_exists => Err(ToolError::Failed(format!(
+                "Topic '{topic}' does not exist as expected"
+            ))),
+            _ => Ok(()),
+        };
+    }
+    for name in names {
+        if arguments.list {
+            print_line(&one_line(&name))?;
+        } else {
+            describe(&mut connection, &name).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn create(connection: &ToolConnection, arguments: TopicsArguments) -> Result<(), ToolError> {
+    let name = arguments.topic.unwrap_or_default();
+    if name.contains(['.', '_']) {
+        print_line(COLLISION_WARNING)?;
+    }
+    if arguments.replication_factor.is_some_and(|count| count < 1) {
+        let why = "The replication factor must be between 1 and 32767 inclusive";
+        return Err(ToolError::Failed(why.into()));
+    }
+    if arguments.partitions.is_some_and(|count| count < 1) {
+        let why = "The partitions must be greater than 0";
+        return Err(ToolError::Failed(why.into()));
+    }
+    connection.wait_for_broker().await?;
+    let trimmed = |(key, value): (String, String)| (key, value.trim().to_owned());
+    let request = AdminRequest::CreateTopic {
+        name: name.clone(),
+        partitions: arguments.partitions.unwrap_or(-1),
+        replication_factor: arguments.replication_factor.unwrap_or(-1),
+        configs: arguments.config.into_iter().map(trimmed).collect(),
+    };
+    let exists = ErrorCode::TopicAlreadyExists.code();
+    match connection.administer(request).await {
+        Ok(()) => Ok(print_line(&format!("Created topic {name}."))?),
+        Err(CallError::Broker { code, .. }) if code == exists && arguments.if_not_exists => Ok(()),
+        Err(error) => Err(error.into()),
+    }
+}
+
+async fn matching_topics(
+    connection: &mut ToolConnection,
+    arguments: &TopicsArguments,
+) -> Result<Vec<String>, ToolError> {
+    let pattern = topic_pattern(arguments.topic.as_deref().unwrap_or(".*"))?;
+    connection.wait_for_broker().await?;
+    let topics = connection.metadata(true).await?.topics.into_iter();
+    let topics = topics.filter(|topic| !(topic.is_internal && arguments.exclude_internal));
+    let names = topics.filter_map(|topic| topic.name);
+    let mut names: Vec<String> = names.filter(|name| pattern.is_match(name)).collect();
+    names.sort_unstable();
+    Ok(names)
+}
+
+/// As in Kafka, a comma separates alternatives, spaces and surrounding quotes do not count, and the whole name must match.
+fn topic_pattern(text: &str) -> Result<Regex, ToolError> {
+    let pattern = text.replace(',', "|").replace(' ', "");
+    let pattern = pattern.trim_matches(['"', '\'']);
+    Regex::new(&format!("^(?:{pattern})$"))
+        .map_err(|_| ToolError::Failed(format!("{pattern} is an invalid regex.")))
+}
+
+async fn describe(connection: &mut ToolConnection, name: &str) -> Result<(), ToolError> {
+    let topic = partitions_of(connection, name).await?;
+    let configs = configs_of(connection, name).await?.join(",");
+    let (name, configs) = (one_line(name), one_line(&configs));
+    let (id, count) = (topic.topic_id, topic.partitions.len());
+    let first = topic.partitions.first();
+    let replicas = first.map_or(0, |partition| partition.replica_nodes.len());
+    print_line(&format!(
+        "Topic: {name}\tTopicId: {id}\tPartitionCount: {count}\tReplicationFactor: {replicas}\tConfigs: {configs}"
+    ))?;
+    for partition in &topic.partitions {
+        print_line(&format!("\tTopic: {name}\t{}", partition_line(partition)))?;
+    }
+    Ok(())
+}
+
+/// Joins the pages of DescribeTopicPartitions.
+async fn partitions_of(
+    connection: &mut ToolConnection,
+    name: &str,
+) -> Result<DescribedTopic, CallError> {
+    let mut whole = DescribedTopic::default();
+    let mut cursor = None;
+    while whole.partitions.len() < MAX_PARTITIONS {
+        let request = DescribeTopicPartitionsRequest {
+            topics: vec![TopicRequest { name: name.into() }],
+            cursor,
+            ..DescribeTopicPartitionsRequest::default()
+        };
+        let key = ApiKey::DescribeTopicPartitions;
+        let call = Call::new(key, move |w, v| request.encode(w, v));
+        let page = connection.call(call, DescribeTopicPartitionsResponse::decode);
+        let page = page.await?;
+        for topic in page.topics {
+            if topic.error_code != 0 {
+                return Err(CallError::broker(topic.error_code, None));
+            }
+            whole.topic_id = topic.topic_id;
+            whole.partitions.extend(topic.partitions);
+        }
+        cursor = page.next_cursor;
+        if cursor.is_none() {
+            whole.partitions.sort_by_key(|one| one.partition_index);
+            return Ok(whole);
+        }
+    }
+    let why = format!("{name} has more than {MAX_PARTITIONS} partitions");
+    Err(CallError::Malformed(why))
+}
+
+/// `key=value` for each configuration that is set for the topic or for its broker.
+async fn configs_of(connection: &mut ToolConnection, name: &str) -> Result<Vec<String>, CallError> {
+    let request = DescribeConfigsRequest {
+        resources: vec![DescribeConfigsResource {
+            resource_type: TOPIC_RESOURCE,
+            resource_name: name.into(),
+            configuration_keys: None,
+        }],
+        ..DescribeConfigsRequest::default()
+    };
+    let call = Call::new(ApiKey::DescribeConfigs, move |w, v| request.encode(w, v));
+    let response = connection.call(call, DescribeConfigsResponse::decode);
+    let mut configs = Vec::new();
+    for result in response.await?.results {
+        if result.error_code != 0 {
+            return Err(CallError::broker(result.error_code, result.error_message));
+        }
+        for config in result.configs {
+            if config.config_source != DEFAULT_CONFIG {
+                let value = config.value.as_deref().unwrap_or("null");
+                configs.push(format!("{}={value}", config.name));
+            }
+        }
+    }
+    configs.sort_unstable();
+    Ok(configs)
+}
+
+fn partition_line(partition: &DescribedPartition) -> String {
+    let list = |ids: &[i32]| ids.iter().map(i32::to_string).collect::<Vec<_>>().join(",");
+    let optional = |ids: &Option<Vec<i32>>| ids.as_deref().map_or("N/A".to_owned(), list);
+    let leader = match partition.leader_id {
+        ..0 => "none".to_owned(),
+        id => id.to_string(),
+    };
+    format!(
+        "Partition: {}\tLeader: {leader}\tReplicas: {}\tIsr: {}\tElr: {}\tLastKnownElr: {}",
+        partition.partition_index,
+        list(&partition.replica_nodes),
+        list(&partition.isr_nodes),
+        optional(&partition.eligible_leader_replicas),
+        optional(&partition.last_known_elr),
+    )
+}
