@@ -128,9 +128,9 @@ impl Progress {
 
     /// Takes so much time off its lag.
     pub fn postpone_deadlines(&mut self, now: Time, by_us: u64) {
-        let later = |time: Time| time.plus_us(by_us).min(now);
-        self.last_fetch = later(self.last_fetch);
-        self.caught_up = self.caught_up.map(later);
+        for time in self.caught_up.iter_mut().chain([&mut self.last_fetch]) {
+            *time = time.plus_us(by_us).min(now);
+        }
     }
 
     /// The high watermark waits for it.
