@@ -313,7 +313,10 @@ const ROOMS: &[(&str, Rooms)] = &[
             // What reads and writes files and waits, on threads of its own.
             ("way", &["commands", "link", "wires"]),
             // What the cluster shall be, as a file says.
-            ("start_file", &["concluded", "link", "listeners", "way"]),
+            (
+                "start_file",
+                &["concluded", "link", "listeners", "transfers", "way"],
+            ),
             // Records of files into topics and back.
             ("transfers", &["browse", "concluded", "link", "way"]),
             // Records from one cluster to another.

@@ -7,10 +7,11 @@ use clap::{ArgGroup, Args, ValueEnum};
 
 use super::control::{CtlError, begin, next_line};
 use super::print::Plain;
-use super::produce::{FileForm, file_form, word};
+use super::produce::word;
 use super::start_files::absolute;
 use super::transfer;
 use crate::cluster::control::{Ask, Heard};
+use crate::formats::{FileForm, file_form};
 use crate::ids::{Offset, PartitionIndex};
 use crate::inspect::{Command, ExportEnd, ExportPlan, FileFormat, Isolation, one_line};
 

@@ -1,8 +1,10 @@
 //! `klar ctl produce`: one record, or those of a file.
 
+mod dry_run;
+
 use std::fs::File;
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
-use std::io::{self, Read};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use clap::builder::NonEmptyStringValueParser;
@@ -13,22 +15,16 @@ use serde_json::Value;
 use super::consume::partition_index;
 use super::control::{CtlError, order};
 use super::options::setting;
-use super::print::print_line;
 use super::start_files::absolute;
 use super::transfer;
-use crate::formats::{FileRecord, SAMPLE_BYTES, Sample, sample};
-use crate::ids::{PartitionIndex, Time};
+use crate::cluster::OpenFile;
+use crate::formats::{FileForm, ReadOptions, Sample, file_form, separator};
+use crate::ids::PartitionIndex;
 use crate::inspect::{
-    Acks, Column, ColumnUse, Command, Compression, DateOrder, EndTransaction, FileFormat,
-    FileReading, ImportPlan, OneTransaction, PartitionBy, ProduceOne, ProducerSettings,
-    TRANSACTION_TIMEOUT_MS, one_line,
+    Acks, ColumnUse, Command, Compression, DateOrder, EndTransaction, FileReading, ImportPlan,
+    OneTransaction, PartitionBy, ProduceOne, ProducerSettings, TRANSACTION_TIMEOUT_MS, one_line,
 };
 use crate::system::make_private_dir;
-
-/// Records that a dry run prints.
-const PREVIEWED: usize = 5;
-/// Fields of a column that a dry run prints.
-const EXAMPLES: usize = 3;
 
 #[derive(Debug, Args)]
 pub struct ProduceArguments {
@@ -76,10 +72,10 @@ pub struct ProduceArguments {
     /// Leave out the first N records of the file, to go on after an import that ended early
     #[arg(long, value_name = "N", default_value_t = 0, requires = "file")]
     skip: u64,
-    /// Leave out what cannot become a record, instead of ending there
+    /// Leave out what cannot become a record or what the topic would refuse, instead of writing nothing
     #[arg(long, requires = "file")]
     skip_wrong: bool,
-    /// Print how the file would be read and its first records, and send nothing
+    /// Print how the file would be read and its first records, check all of it, and send nothing
     #[arg(long, requires = "file")]
     dry_run: bool,
 }
@@ -142,13 +138,6 @@ struct ReadingArguments {
     time_zone: Option<String>,
 }
 
-/// A format as people name it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct FileForm {
-    pub format: FileFormat,
-    pub separator: Option<char>,
-}
-
 pub fn run(dir: &Path, arguments: ProduceArguments) -> Result<(), CtlError> {
     // Were this said to clap, it would take options of a file beside --key without a file.
     let has_record = arguments.key.is_some()
@@ -166,12 +155,7 @@ pub fn run(dir: &Path, arguments: ProduceArguments) -> Result<(), CtlError> {
         }
         None => order(dir, of_one_record(arguments)),
         Some(file) if file.as_os_str() == "-" => {
-            let limit = if arguments.dry_run {
-                SAMPLE_BYTES as u64 + 1
-            } else {
-                u64::MAX
-            };
-            let received = Received::new(limit).map_err(|error| {
+            let received = Received::new().map_err(|error| {
                 CtlError::Usage(format!("standard input could not be kept: {error}"))
             })?;
             import(dir, &received.file(), arguments)
@@ -212,13 +196,10 @@ fn one_record(arguments: ProduceArguments) -> ProduceOne {
 
 fn import(dir: &Path, file: &Path, arguments: ProduceArguments) -> Result<(), CtlError> {
     let sample = arguments.reading.sample(file)?;
-    if arguments.dry_run {
-        return preview(file, &sample);
-    }
     let plan = ImportPlan {
         file: file.to_owned(),
         topic: arguments.topic,
-        reading: sample.reading,
+        reading: sample.reading.clone(),
         settings: ProducerSettings {
             compression: arguments.compression,
             acks: arguments.acks,
@@ -231,6 +212,9 @@ fn import(dir: &Path, file: &Path, arguments: ProduceArguments) -> Result<(), Ct
         skip: arguments.skip,
         skip_wrong: arguments.skip_wrong,
     };
+    if arguments.dry_run {
+        return dry_run::run(dir, &plan, &sample);
+    }
     let command = match arguments.transactional_id {
         Some(transactional_id) => Command::ImportTransaction {
             plan: Box::new(plan),
@@ -252,194 +236,36 @@ impl ReadingArguments {
     fn sample(&self, file: &Path) -> Result<Sample, CtlError> {
         let shown = file.file_name().unwrap_or_default().to_string_lossy();
         let failed = |why: String| CtlError::Usage(format!("{shown}: {why}"));
-        let (beginning, is_whole) = beginning(file).map_err(|error| failed(error.to_string()))?;
-        let wished = FileReading {
-            format: self.format.map(|form| form.format),
-            encoding: self.encoding.clone(),
-            separator: self
-                .separator
-                .or(self.format.and_then(|form| form.separator)),
-            has_header: self.header_row,
-            columns: None,
-            date_order: self.date_order,
-            time_zone: self.time_zone.clone(),
-        };
-        let read = |wished: &FileReading| {
-            let sample = sample(&shown, &beginning, is_whole, wished);
-            sample.map_err(|wrong| failed(wrong.to_string()))
-        };
-        let found = read(&wished)?;
-        let chosen = self.chosen();
-        if chosen.is_empty() {
-            return Ok(found);
-        }
-        let columns = found.reading.columns.clone().unwrap_or_default();
-        let columns = choose(columns, &chosen).map_err(failed)?;
-        read(&FileReading {
-            columns: Some(columns),
-            ..wished
-        })
+        let file = OpenFile::open(file).map_err(|error| failed(error.to_string()))?;
+        let sample = self
+            .options()
+            .sample(&shown, &file.beginning, file.is_whole);
+        sample.map_err(|wrong| failed(wrong.to_string()))
     }
 
-    fn chosen(&self) -> Vec<(&str, ColumnUse)> {
-        let one = [
-            (&self.key_column, ColumnUse::Key),
-            (&self.value_column, ColumnUse::Value),
-            (&self.time_column, ColumnUse::Timestamp),
-            (&self.partition_column, ColumnUse::Partition),
-        ];
-        let many = [
-            (&self.header_columns, ColumnUse::Header),
-            (&self.text_columns, ColumnUse::Member),
-            (&self.number_columns, ColumnUse::Number),
-            (&self.ignored_columns, ColumnUse::Ignored),
-        ];
-        let one = one
-            .into_iter()
-            .filter_map(|(name, is)| Some((name.as_deref()?, is)));
-        let many = many
-            .into_iter()
-            .flat_map(|(names, is)| names.iter().map(move |name| (name.as_str(), is)));
-        one.chain(many).collect()
-    }
-}
-
-/// Gives columns the uses that were chosen. What klar had found for the others stays as far as it agrees with that.
-fn choose(mut columns: Vec<Column>, chosen: &[(&str, ColumnUse)]) -> Result<Vec<Column>, String> {
-    let mut uses: Vec<Option<ColumnUse>> = vec![None; columns.len()];
-    for (name, is) in chosen {
-        let exact = columns.iter().position(|column| column.name == *name);
-        let alike = |column: &Column| column.name.eq_ignore_ascii_case(name);
-        let Some(at) = exact.or_else(|| columns.iter().position(alike)) else {
-            let names: Vec<&str> = columns.iter().map(|column| column.name.as_str()).collect();
-            return Err(format!(
-                "there is no column {name}; there are {}",
-                names.join(", ")
-            ));
-        };
-        if uses[at].replace(*is).is_some() {
-            return Err(format!("column {name} was given two uses"));
+    fn options(&self) -> ReadOptions {
+        ReadOptions {
+            form: self.format,
+            reading: FileReading {
+                encoding: self.encoding.clone(),
+                separator: self.separator,
+                has_header: self.header_row,
+                date_order: self.date_order,
+                time_zone: self.time_zone.clone(),
+                ..FileReading::default()
+            },
+            columns: ReadOptions::columns_of(&[
+                (self.key_column.as_slice(), ColumnUse::Key),
+                (self.value_column.as_slice(), ColumnUse::Value),
+                (self.time_column.as_slice(), ColumnUse::Timestamp),
+                (self.partition_column.as_slice(), ColumnUse::Partition),
+                (&self.header_columns, ColumnUse::Header),
+                (&self.text_columns, ColumnUse::Member),
+                (&self.number_columns, ColumnUse::Number),
+                (&self.ignored_columns, ColumnUse::Ignored),
+            ]),
         }
     }
-    let is_chosen = |is: ColumnUse| uses.contains(&Some(is));
-    for (column, chosen) in columns.iter_mut().zip(&uses) {
-        column.is = match (column.is, chosen) {
-            (_, Some(chosen)) => *chosen,
-            (ColumnUse::Member | ColumnUse::Number, None) if is_chosen(ColumnUse::Value) => {
-                ColumnUse::Ignored
-            }
-            // Members of the value were asked for, so no column is all of it.
-            (ColumnUse::Value, None)
-                if is_chosen(ColumnUse::Member) || is_chosen(ColumnUse::Number) =>
-            {
-                ColumnUse::Member
-            }
-            (found, None) if is_chosen(found) && is_alone(found) => {
-                if is_chosen(ColumnUse::Value) {
-                    ColumnUse::Ignored
-                } else {
-                    ColumnUse::Member
-                }
-            }
-            (found, None) => found,
-        };
-    }
-    Ok(columns)
-}
-
-/// Whether only one column can be this.
-fn is_alone(is: ColumnUse) -> bool {
-    use ColumnUse::{Key, Partition, Timestamp, Value};
-    matches!(is, Key | Value | Timestamp | Partition)
-}
-
-/// Prints how a file is read and what its first records are.
-fn preview(file: &Path, sample: &Sample) -> Result<(), CtlError> {
-    let reading = &sample.reading;
-    let form = match reading.format {
-        Some(FileFormat::Table) => "a table",
-        Some(FileFormat::JsonLines) => "JSON lines",
-        Some(FileFormat::JsonArray) => "a JSON array",
-        Some(FileFormat::Lines) | None => "lines",
-    };
-    let mut line = format!(
-        "{}: {form} in {}",
-        file.display(),
-        reading.encoding.as_deref().unwrap_or("utf-8")
-    );
-    if let (Some(FileFormat::Table), Some(separator)) = (reading.format, reading.separator) {
-        line += &match separator {
-            '\t' => ", separated by tabs".to_owned(),
-            other => format!(", separated by {other}"),
-        };
-    }
-    print_line(&line)?;
-    for note in sample.notes.iter().chain(&sample.left_out) {
-        print_line(note)?;
-    }
-    let columns = reading.columns.iter().flatten();
-    for (column, examples) in columns.zip(&sample.examples) {
-        let examples = examples.iter().take(EXAMPLES);
-        let examples: Vec<_> = examples.map(|example| one_line(example)).collect();
-        let (name, is) = (one_line(&column.name), word_of(column.is));
-        print_line(&format!("column {name}\t{is}\t{}", examples.join(", ")))?;
-    }
-    for record in sample.records.iter().take(PREVIEWED) {
-        print_line(&record_line(record))?;
-    }
-    if let Some(wrong) = &sample.wrong {
-        print_line(&format!("Cannot be read: {wrong}"))?;
-    }
-    print_line("Nothing was sent: this was a dry run.")
-}
-
-fn word_of(is: ColumnUse) -> &'static str {
-    match is {
-        ColumnUse::Key => "key",
-        ColumnUse::Value => "value",
-        ColumnUse::Member => "text in the value",
-        ColumnUse::Number => "number in the value",
-        ColumnUse::Timestamp => "timestamp",
-        ColumnUse::Partition => "partition",
-        ColumnUse::Header => "header",
-        ColumnUse::Ignored => "left out",
-    }
-}
-
-fn record_line(record: &FileRecord) -> String {
-    let text = |bytes: &Option<Vec<u8>>| match bytes {
-        Some(bytes) => one_line(&String::from_utf8_lossy(bytes)).into_owned(),
-        None => "null".to_owned(),
-    };
-    let mut line = format!(
-        "line {}\tkey {}\tvalue {}",
-        record.line,
-        text(&record.key),
-        text(&record.value)
-    );
-    if let Some(ms) = record.timestamp_ms {
-        line += &format!("\ttimestamp {}", Time::from_ms(ms).iso());
-    }
-    if let Some(partition) = record.partition {
-        line += &format!("\tpartition {partition}");
-    }
-    for (name, value) in &record.headers {
-        let name = String::from_utf8_lossy(name);
-        line += &format!("\theader {}={}", one_line(&name), text(value));
-    }
-    line
-}
-
-fn beginning(file: &Path) -> io::Result<(Vec<u8>, bool)> {
-    if !std::fs::metadata(file)?.is_file() {
-        return Err(io::Error::other("it is not a regular file"));
-    }
-    let mut bytes = Vec::new();
-    let limit = SAMPLE_BYTES as u64 + 1;
-    File::open(file)?.take(limit).read_to_end(&mut bytes)?;
-    let is_whole = bytes.len() <= SAMPLE_BYTES;
-    bytes.truncate(SAMPLE_BYTES);
-    Ok((bytes, is_whole))
 }
 
 /// Standard input, kept where the running klar can read it twice. It goes when this is dropped.
@@ -448,7 +274,7 @@ struct Received {
 }
 
 impl Received {
-    fn new(limit: u64) -> io::Result<Received> {
+    fn new() -> io::Result<Received> {
         // Others may write to the system's temporary directory, so nobody must foresee the name.
         let unique = RandomState::new().build_hasher().finish();
         let name = format!("klar-input-{}-{unique:016x}", std::process::id());
@@ -456,7 +282,7 @@ impl Received {
         make_private_dir(&dir)?;
         let received = Received { dir };
         let mut file = File::create_new(received.file())?;
-        io::copy(&mut io::stdin().lock().take(limit), &mut file)?;
+        io::copy(&mut io::stdin().lock(), &mut file)?;
         Ok(received)
     }
 
@@ -495,61 +321,9 @@ fn yes_or_no(text: &str) -> Result<bool, String> {
     }
 }
 
-fn separator(text: &str) -> Result<char, String> {
-    let mut characters = text.chars();
-    match (text, characters.next(), characters.next()) {
-        ("tab" | "\\t", ..) => Ok('\t'),
-        (_, Some(one), None) => Ok(one),
-        _ => Err("write one character, or tab".into()),
-    }
-}
-
-pub fn file_form(text: &str) -> Result<FileForm, String> {
-    let (format, separator) = match text.to_lowercase().as_str() {
-        "csv" => (FileFormat::Table, None),
-        "tsv" => (FileFormat::Table, Some('\t')),
-        "json" => (FileFormat::JsonArray, None),
-        "jsonl" | "ndjson" => (FileFormat::JsonLines, None),
-        "lines" | "txt" => (FileFormat::Lines, None),
-        _ => return Err("the formats are csv, tsv, json, jsonl and lines".into()),
-    };
-    Ok(FileForm { format, separator })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ColumnUse::{Ignored, Key, Member, Number, Timestamp, Value};
-
-    fn chosen(found: &[ColumnUse], chosen: &[(&str, ColumnUse)]) -> Result<Vec<ColumnUse>, String> {
-        let columns = ["id", "at", "name", "price"].iter().zip(found);
-        let columns = columns.map(|(name, is)| Column {
-            name: (*name).to_owned(),
-            is: *is,
-        });
-        let columns = choose(columns.collect(), chosen)?;
-        Ok(columns.iter().map(|column| column.is).collect())
-    }
-
-    #[test]
-    fn a_chosen_column_takes_its_use_from_the_one_that_had_it() {
-        let found = [Key, Timestamp, Member, Number];
-        let check = |choice: &[(&str, ColumnUse)], expected: [ColumnUse; 4]| {
-            assert_eq!(chosen(&found, choice).unwrap(), expected, "{choice:?}");
-        };
-        check(&[("name", Key)], [Member, Timestamp, Key, Number]);
-        check(&[("Name", Value)], [Key, Timestamp, Value, Ignored]);
-        check(
-            &[("price", Value), ("name", Key)],
-            [Ignored, Timestamp, Key, Value],
-        );
-        assert!(
-            chosen(&found, &[("nme", Key)])
-                .unwrap_err()
-                .contains("id, at, name, price")
-        );
-        assert!(chosen(&found, &[("id", Key), ("id", Value)]).is_err());
-    }
 
     #[test]
     fn words_are_taken_as_help_names_them() {

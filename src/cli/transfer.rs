@@ -17,7 +17,7 @@ use crate::inspect::{Command, TransferSnapshot, TransferState};
 /// Between two looks whether somebody pressed Ctrl-C.
 const LOOKED_EVERY: Duration = Duration::from_millis(50);
 /// Between two lines on the terminal.
-const SHOWN_EVERY: Duration = Duration::from_millis(500);
+pub const SHOWN_EVERY: Duration = Duration::from_millis(500);
 
 /// The part of a snapshot that says how far transfers are.
 #[derive(Debug, Deserialize)]
@@ -64,13 +64,10 @@ pub fn run(dir: &Path, command: Command) -> Result<(), CtlError> {
             is_cancelled = true;
         }
         if shows {
-            eprint!("\r{}\u{1b}[K", line(&transfer));
-            let _ = std::io::stderr().flush();
+            show_progress(transfer.done, transfer.of, transfer.records);
         }
     };
-    if is_terminal {
-        eprint!("\r\u{1b}[K");
-    }
+    clear_progress();
     print_line(&outcome?.sentence)
 }
 
@@ -100,7 +97,15 @@ fn find(
     transfers.iter().find(is_ours).cloned()
 }
 
-fn line(transfer: &TransferSnapshot) -> String {
-    let percent = transfer.done.min(transfer.of) * 100 / transfer.of.max(1);
-    format!("{percent} %, {}", counted(transfer.records, "record"))
+/// Overwrites the terminal's current line.
+pub fn show_progress(done: u64, of: u64, records: u64) {
+    let percent = done.min(of) * 100 / of.max(1);
+    eprint!("\r{percent} %, {}\u{1b}[K", counted(records, "record"));
+    let _ = std::io::stderr().flush();
+}
+
+pub fn clear_progress() {
+    if std::io::stderr().is_terminal() {
+        eprint!("\r\u{1b}[K");
+    }
 }

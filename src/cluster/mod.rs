@@ -48,6 +48,7 @@ pub(crate) use listeners::SETTINGS as LISTENER_SETTINGS;
 pub(crate) use signals::Signals;
 pub use start::StartError;
 pub(crate) use start_file::StartFile;
+pub(crate) use transfers::{FileCheck, OpenFile, TopicLimits};
 pub(crate) use way::{Driver, Turn};
 
 use crate::inspect::Durability;

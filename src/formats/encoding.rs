@@ -37,7 +37,10 @@ pub fn find(
         return Err(Wrong::new("", what, remedy));
     }
     if let Some(wide) = unmarked_wide(beginning) {
-        return Ok((wide, None));
+        let name = wide.name().to_lowercase();
+        let note =
+            format!("The file has zero bytes and no byte-order mark. klar reads it as {name}.");
+        return Ok((wide, Some(note)));
     }
     if is_utf8 {
         Ok((UTF_8, None))
@@ -109,10 +112,15 @@ fn unmarked_wide(beginning: &[u8]) -> Option<&'static Encoding> {
         Ok(_) => zeros * 5 >= pairs,
         Err(_) => zeros * 100 >= pairs,
     };
+    // A line feed in the high byte of a pair belongs to 8-bit text with a stray zero, unless the bytes are not UTF-8.
+    let is_narrow = |high: usize| {
+        let mut bytes = looked_at.iter().skip(high).step_by(2);
+        std::str::from_utf8(looked_at).is_ok() && bytes.any(|byte| *byte == b'\n')
+    };
     match (first, second) {
         (0, 0) => None,
-        (0, _) if is_enough(second) => Some(UTF_16LE),
-        (_, 0) if is_enough(first) => Some(UTF_16BE),
+        (0, _) if is_enough(second) && !is_narrow(1) => Some(UTF_16LE),
+        (_, 0) if is_enough(first) && !is_narrow(0) => Some(UTF_16BE),
         _ => None,
     }
 }

@@ -276,6 +276,13 @@ pub fn members(object: &str) -> Vec<(String, &str)> {
     pairs.map(|pair| (text_of(pair[0]), pair[1])).collect()
 }
 
+/// The value of an object's member; `None` also if the text is no object.
+pub fn member<'a>(object: &'a str, name: &str) -> Option<&'a str> {
+    let members = object.starts_with('{').then(|| members(object))?;
+    let found = members.into_iter().find(|(found, _)| found == name);
+    found.map(|(_, value)| value)
+}
+
 /// What a JSON text says.
 pub fn text_of(quoted: &str) -> String {
     serde_json::from_str(quoted).unwrap_or_default()

@@ -5,14 +5,18 @@ use std::mem;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
+use super::dumps::DumpFormat;
 use super::numbers::Numbers;
 use super::times::Dates;
-use super::{FileRecord, Wrong, json, names};
+use super::{FileRecord, Wrong, json, names, writer};
 use crate::ids::PartitionIndex;
 use crate::inspect::{Column, ColumnUse};
 
 /// Uses that one column at most can have; date and time of day may stand in two.
 pub const ALONE: [ColumnUse; 3] = [ColumnUse::Key, ColumnUse::Value, ColumnUse::Partition];
+
+/// The name of a header, and its value.
+pub type Header = (Vec<u8>, Option<Vec<u8>>);
 
 /// What stands in one column of one record.
 #[derive(Debug, Clone, Copy)]
@@ -80,6 +84,10 @@ pub struct Meaning {
     numbers: Numbers,
     /// Whether klar wrote the table, which marks text that a spreadsheet would not leave alone.
     is_export: bool,
+    /// Whether objects are records with exactly klar's names, and can have no other members.
+    is_exact: bool,
+    /// The tool that wrote the file.
+    pub dump: Option<DumpFormat>,
 }
 
 impl Meaning {
@@ -108,8 +116,43 @@ impl Meaning {
             has_value,
             dates,
             numbers,
-            is_export: columns.iter().any(|c| c.name.ends_with(names::BASE64)),
+            is_export: columns
+                .iter()
+                .any(|c| matches!(&*c.name, "key_base64" | "value_base64")),
+            is_exact: false,
+            dump: None,
         })
+    }
+
+    /// Records as start files describe them.
+    pub fn exact() -> Meaning {
+        let parts = [
+            ("key", ColumnUse::Key),
+            ("value", ColumnUse::Value),
+            ("headers", ColumnUse::Header),
+            ("partition", ColumnUse::Partition),
+            ("timestamp", ColumnUse::Timestamp),
+            ("offset", ColumnUse::Ignored),
+            ("key_base64", ColumnUse::Key),
+            ("value_base64", ColumnUse::Value),
+            ("headers_base64", ColumnUse::Header),
+        ];
+        Meaning {
+            parts: parts.map(|(name, is)| Part::new(name, is, true)).into(),
+            has_value: true,
+            dates: Dates {
+                order: None,
+                zone: jiff::tz::TimeZone::UTC,
+                counts_ms: true,
+            },
+            numbers: Numbers {
+                mark: None,
+                has_points: true,
+            },
+            is_export: false,
+            is_exact: true,
+            dump: None,
+        }
     }
 
     pub fn set_unnamed(&mut self, at: usize) {
@@ -130,10 +173,16 @@ impl Meaning {
 
     /// A member that the file's beginning did not have.
     fn unexpected(&self, name: &str, cell: Cell<'_>) -> Result<Part, Wrong> {
-        let is = if self.has_value {
-            names::of_name(name)
-        } else {
-            Some(ColumnUse::Member)
+        if self.is_exact {
+            let why = format!("unknown key `{}`", super::excerpt(name));
+            let remedy = "a record has key, value, headers, partition and timestamp";
+            return Err(Wrong::new("", why, remedy));
+        }
+        let is = match (self.has_value, self.dump) {
+            (false, _) => Some(ColumnUse::Member),
+            (true, Some(_)) => Some(DumpFormat::column(name).is),
+            // Nobody has been told that it would be left out.
+            (true, None) => names::of_name(name).filter(|is| *is != ColumnUse::Ignored),
         };
         let Some(is) = is else {
             let remedy = "correct its name, or choose what each member becomes";
@@ -174,6 +223,16 @@ impl Draft<'_> {
                 let part = self.meaning.unexpected(name, Cell::Json(json))?;
                 self.put(&part, Cell::Json(json))
             }
+        }
+    }
+
+    /// Ends an object. One without members for the value is the value `{}`: only a missing value column makes a tombstone.
+    pub fn end_object(&mut self, is_empty: bool) {
+        let mut parts = self.meaning.parts.iter();
+        let has_members =
+            parts.any(|part| matches!(part.is, ColumnUse::Member | ColumnUse::Number));
+        if self.members.is_empty() && (has_members || (is_empty && !self.meaning.is_exact)) {
+            self.record.value = Some(b"{}".to_vec());
         }
     }
 
@@ -235,10 +294,14 @@ impl Draft<'_> {
 
     fn payload(&mut self, part: &Part, cell: Cell<'_>) -> Result<(), Wrong> {
         let bytes = match (part.is_base64, cell) {
+            (false, Cell::Json(json)) if let Some(dump) = self.meaning.dump => {
+                dump.payload(json)?
+            }
             (true, cell) => cell.bytes().map(|text| decoded(&text)).transpose()?,
             (false, Cell::Text(text)) if self.meaning.is_export => {
-                let unmarked = text.strip_prefix('\'').map(|text| text.as_bytes().to_vec());
-                unmarked.or_else(|| cell.bytes())
+                let unmarked = text.strip_prefix('\'');
+                let unmarked = unmarked.filter(|text| writer::needs_apostrophe(text));
+                unmarked.map(Vec::from).or_else(|| cell.bytes())
             }
             (false, cell) => cell.bytes(),
         };
@@ -285,7 +348,6 @@ impl Draft<'_> {
         Ok(())
     }
 
-    /// `{"trace":"7f"}`, or `[["a","1"],["a",null]]` where a name comes twice.
     fn all_headers(&mut self, part: &Part, cell: Cell<'_>) -> Result<(), Wrong> {
         let written = match cell {
             Cell::Text("") | Cell::Json("null") => return Ok(()),
@@ -293,22 +355,16 @@ impl Draft<'_> {
             Cell::Json(json) if json.starts_with('"') => json::text_of(json),
             Cell::Json(json) => json.to_owned(),
         };
-        let is_valid = json::check(&written, 0).is_ok();
-        let pairs = match written.as_bytes().first() {
-            Some(b'{') if is_valid => json::members(&written),
-            Some(b'[') if is_valid => pairs(&written).unwrap_or_default(),
-            _ => Vec::new(),
+        let headers = match self.meaning.dump {
+            _ if json::check(&written, 0).is_err() => None,
+            Some(dump) => dump.headers(written.trim())?,
+            None => headers_of(written.trim()),
         };
-        if !is_valid || (pairs.is_empty() && json::compact(&written).len() > 2) {
-            let why = "is not a list of headers";
-            return Err(Wrong::new(
-                &written,
-                why,
-                "write them as {\"name\":\"value\"}",
-            ));
-        }
-        for (name, value) in pairs {
-            let (name, value) = (name.into_bytes(), json::payload(value));
+        let Some(headers) = headers else {
+            let remedy = "write them as {\"name\":\"value\"}";
+            return Err(Wrong::new(&written, "is not a list of headers", remedy));
+        };
+        for (name, value) in headers {
             self.record.headers.push(if part.is_base64 {
                 (decoded(&name)?, value.map(|v| decoded(&v)).transpose()?)
             } else {
@@ -335,17 +391,32 @@ impl Draft<'_> {
     }
 }
 
-fn pairs(list: &str) -> Option<Vec<(String, &str)>> {
-    let mut pairs = Vec::new();
-    for written in json::parts(list) {
-        let pair = written.starts_with('[').then(|| json::parts(written))?;
-        let [name, value] = pair.try_into().ok()?;
-        pairs.push((json::text_of(name), value));
+/// Headers from `{"trace":"7f"}`, or from a list of `["trace","7f"]` or of `{"key":"trace","value":"7f"}`.
+pub fn headers_of(json: &str) -> Option<Vec<Header>> {
+    let of_element = |element: &str| {
+        let parts = element
+            .starts_with(['[', '{'])
+            .then(|| json::parts(element))?;
+        let (name, value) = match (&element[..1], &parts[..]) {
+            ("[", [name, value]) => (*name, *value),
+            ("{", [_, _, _, _]) => (
+                json::member(element, "key")?,
+                json::member(element, "value")?,
+            ),
+            _ => return None,
+        };
+        name.starts_with('"')
+            .then(|| (json::text_of(name).into_bytes(), json::payload(value)))
+    };
+    let of_member = |(name, value): (String, &str)| (name.into_bytes(), json::payload(value));
+    match json.get(..1)? {
+        "{" => Some(json::members(json).into_iter().map(of_member).collect()),
+        "[" => json::parts(json).into_iter().map(of_element).collect(),
+        _ => None,
     }
-    Some(pairs)
 }
 
-fn decoded(base64: &[u8]) -> Result<Vec<u8>, Wrong> {
+pub fn decoded(base64: &[u8]) -> Result<Vec<u8>, Wrong> {
     let decoded = STANDARD.decode(base64.trim_ascii());
     decoded.map_err(|_| {
         let text = String::from_utf8_lossy(base64);

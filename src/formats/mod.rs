@@ -4,6 +4,9 @@
 //! does not grow with the file. [`RecordWriter`] writes records that read back as the same. `docs/files.md` describes what
 //! users see of it. There are no files, threads or clocks here.
 
+mod by_name;
+mod columns;
+mod dumps;
 mod encoding;
 mod fields;
 mod json;
@@ -11,6 +14,7 @@ mod lines;
 mod meaning;
 mod names;
 mod numbers;
+mod options;
 mod reader;
 mod rows;
 mod sample;
@@ -25,9 +29,11 @@ use std::fmt;
 
 use crate::ids::PartitionIndex;
 
+pub use by_name::{PreparedReader, exact_record, reader_by_name};
 pub use fields::FieldRules;
 pub use meaning::ALONE;
 pub use names::BASE64;
+pub use options::{FileForm, ReadOptions, file_form, separator};
 pub use reader::RecordReader;
 pub use sample::{Sample, sample};
 pub use writer::RecordWriter;
@@ -56,6 +62,14 @@ pub struct FileRecord {
 }
 
 impl FileRecord {
+    /// Bytes of its key, its value and its headers.
+    pub fn bytes(&self) -> usize {
+        let length = |bytes: &Option<Vec<u8>>| bytes.as_ref().map_or(0, Vec::len);
+        let headers = self.headers.iter();
+        let headers = headers.map(|(name, value)| name.len() + length(value));
+        length(&self.key) + length(&self.value) + headers.sum::<usize>()
+    }
+
     /// The timestamp that retention counts from. Kafka's −1 means none: such a record is as old as its segment's file.
     pub fn dated_ms(&self) -> Option<i64> {
         self.timestamp_ms.filter(|ms| *ms >= 0)

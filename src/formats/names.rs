@@ -29,7 +29,7 @@ const TIMES: &[&str] = &[
 ];
 const PARTITIONS: &[&str] = &["partition", "recordpartition", "kafkapartition"];
 const HEADERS: &[&str] = &["headers", "recordheaders", "messageheaders"];
-/// Where a record was, which says nothing about where it goes.
+/// Where a record of a dump was, which says nothing about where it goes.
 const PLACES: &[&str] = &["offset", "recordoffset", "kafkaoffset", "topic"];
 
 /// A name without what people write differently: capitals, spaces, `_` and `-`.
@@ -77,14 +77,37 @@ fn best(names: &[String], wanted: &[&str], may: impl Fn(usize) -> bool) -> Vec<u
     (0..names.len()).filter(is_same).collect()
 }
 
-/// What each column is, by its name. `is_time` says whether a column's fields are moments.
+/// What the fields of a column are, if they are read as times.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TimeFields {
+    AllTimes,
+    /// Some are numbers that would become times which nobody means.
+    Implausible,
+    /// Some would be reported as errors.
+    Unreadable,
+}
+
+/// Whether these are the columns of records that were read from Kafka: they say where each record was.
+fn is_dump(names: &[String]) -> bool {
+    let is_offset = |name: &String| PLACES[..3].contains(&&*plain(name));
+    names.iter().any(is_offset) && !best(names, PARTITIONS, |_| true).is_empty()
+}
+
+/// What each column is, by its name.
 ///
 /// A column called `value` is the whole value beside one called `key`, or if all columns belong to a record. In a table of
 /// readings it is one member of the value.
-pub fn uses(names: &[String], is_time: impl Fn(usize) -> bool) -> Vec<Column> {
-    let mut uses = of_record(names);
+pub fn uses(names: &[String], times: impl Fn(usize) -> TimeFields) -> Vec<Column> {
+    let has_key = names
+        .iter()
+        .any(|name| is_only_key(name) || name == "value_base64");
+    let is_timestamp = |at: usize| match times(at) {
+        TimeFields::AllTimes => true,
+        TimeFields::Implausible => is_dump(names),
+        TimeFields::Unreadable => has_key || is_dump(names),
+    };
+    let mut uses = of_record(names, is_timestamp);
     let has_value = uses.contains(&ColumnUse::Value);
-    let has_key = names.iter().any(|name| is_only_key(name));
     if has_value && has_key {
         // `key` and `value` are plain words: what else there is belongs beside the value, not into it.
         let others = uses.iter_mut().filter(|is| **is == ColumnUse::Member);
@@ -92,11 +115,8 @@ pub fn uses(names: &[String], is_time: impl Fn(usize) -> bool) -> Vec<Column> {
     } else if !has_value || uses.contains(&ColumnUse::Member) {
         uses.fill(ColumnUse::Member);
         set(&mut uses, &best(names, KEYS, |_| true), ColumnUse::Key);
-        set(
-            &mut uses,
-            &best(names, TIMES, is_time),
-            ColumnUse::Timestamp,
-        );
+        let time = best(names, TIMES, |at| times(at) == TimeFields::AllTimes);
+        set(&mut uses, &time, ColumnUse::Timestamp);
     }
     let column = |(name, is): (&String, ColumnUse)| Column {
         name: name.clone(),
@@ -106,19 +126,24 @@ pub fn uses(names: &[String], is_time: impl Fn(usize) -> bool) -> Vec<Column> {
 }
 
 /// The columns of records one by one. Those that are members do not belong to one.
-fn of_record(names: &[String]) -> Vec<ColumnUse> {
+fn of_record(names: &[String], is_timestamp: impl Fn(usize) -> bool) -> Vec<ColumnUse> {
     let mut uses = vec![ColumnUse::Member; names.len()];
     let parts = [
         (KEYS, ColumnUse::Key),
         (VALUES, ColumnUse::Value),
-        (TIMES, ColumnUse::Timestamp),
         (PARTITIONS, ColumnUse::Partition),
         (HEADERS, ColumnUse::Header),
     ];
     for (wanted, is) in parts {
         set(&mut uses, &best(names, wanted, |_| true), is);
     }
-    let is_place = |at: &usize| PLACES.contains(&&*plain(&names[*at]));
+    set(
+        &mut uses,
+        &best(names, TIMES, is_timestamp),
+        ColumnUse::Timestamp,
+    );
+    let is_dump = is_dump(names);
+    let is_place = |at: &usize| is_dump && PLACES.contains(&&*plain(&names[*at]));
     let places: Vec<usize> = (0..names.len()).filter(is_place).collect();
     set(&mut uses, &places, ColumnUse::Ignored);
     uses

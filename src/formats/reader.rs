@@ -2,6 +2,9 @@
 
 use std::collections::VecDeque;
 
+use encoding_rs::{Encoding, X_USER_DEFINED};
+
+use super::dumps;
 use super::encoding::Decoding;
 use super::json::{self, Values};
 use super::lines::{self, Line, Lines};
@@ -73,17 +76,25 @@ impl RecordReader {
     /// Reads what a sample has, which may be shorter than [`SAMPLE_BYTES`] although the file goes on.
     pub(super) fn of_sample(found: Found, beginning: &[u8], is_whole: bool) -> RecordReader {
         let mut reader = RecordReader::new(&found.reading);
-        let mut stream = Stream::new(found);
+        let mut stream = Stream::new(found.encoding, found.source);
         stream.feed(beginning, is_whole);
         (reader.stream, reader.is_finished) = (Some(stream), is_whole);
         reader
+    }
+
+    /// Reads a file whose format is not detected.
+    pub(super) fn of_source(encoding: &'static Encoding, source: Source) -> RecordReader {
+        RecordReader {
+            stream: Some(Stream::new(encoding, source)),
+            ..RecordReader::new(&FileReading::default())
+        }
     }
 
     fn open(&mut self, is_whole: bool) {
         let beginning = std::mem::take(&mut self.beginning);
         match find_out("", &beginning, is_whole, &self.reading) {
             Ok(found) => {
-                let mut stream = Stream::new(found);
+                let mut stream = Stream::new(found.encoding, found.source);
                 stream.feed(&beginning, false);
                 self.stream = Some(stream);
             }
@@ -106,6 +117,9 @@ impl RecordReader {
         let stream = self.stream.as_mut()?;
         let next = stream.next();
         self.has_failed = stream.is_lost();
+        if stream.keeps_bytes {
+            return next.map(|record| record.map(dumps::with_original_bytes));
+        }
         next
     }
 
@@ -125,6 +139,8 @@ impl RecordReader {
 
 struct Stream {
     decoding: Decoding,
+    /// Whether the text stands for bytes one by one, which the records get back.
+    keeps_bytes: bool,
     /// Text that is not read yet, from `at` on.
     text: String,
     at: usize,
@@ -135,15 +151,16 @@ struct Stream {
 }
 
 impl Stream {
-    fn new(found: Found) -> Stream {
+    fn new(encoding: &'static Encoding, source: Source) -> Stream {
         Stream {
-            decoding: Decoding::new(found.encoding),
+            decoding: Decoding::new(encoding),
+            keeps_bytes: encoding == X_USER_DEFINED,
             text: String::new(),
             at: 0,
             malformed: None,
             is_malformed: false,
             is_finished: false,
-            source: found.source,
+            source,
         }
     }
 
@@ -259,6 +276,11 @@ impl Source {
 /// The rows of a table, from where its records begin.
 pub struct Table {
     rows: Rows,
+    separator: char,
+    /// Rows that were read and not looked at yet.
+    unseen: VecDeque<Row>,
+    /// The first line whose quotes join lines that each look like a row.
+    joined: Option<u64>,
     layout: Layout,
     meaning: Meaning,
     /// Rows that are no records if none follows them.
@@ -272,6 +294,9 @@ impl Table {
     pub fn new(separator: u8, layout: Layout, meaning: Meaning) -> Table {
         Table {
             rows: Rows::new(separator),
+            separator: char::from(separator),
+            unseen: VecDeque::new(),
+            joined: None,
             layout,
             meaning,
             below: VecDeque::new(),
@@ -299,8 +324,27 @@ impl Table {
                 self.left_out.push(note);
             }
             if let Some(line) = self.layout.total.take() {
-                let note = "reads like totals, but has all columns: it becomes a record.";
+                let note = "reads like totals, but becomes a record.";
                 self.left_out.push(format!("Line {line} {note}"));
+            }
+            if let Some((count, line)) = self.layout.repeated_headers.take() {
+                let note = format!("Line {line} repeats the column names and is left out");
+                self.left_out.push(match count {
+                    1 => format!("{note}."),
+                    _ => format!("{note}; {count} lines do."),
+                });
+            }
+            if let Some(line) = self.joined.take() {
+                let note = match self.separator {
+                    '\t' => {
+                        "is read as text, because each line up to the next quote is a whole row"
+                    }
+                    _ => {
+                        "joins lines into one record, although each of them looks like a whole row"
+                    }
+                };
+                self.left_out
+                    .push(format!("A quote in line {line} {note}."));
             }
         }
         next
@@ -312,6 +356,20 @@ impl Table {
             Step::Wrong(wrong) => return Some(Err(wrong)),
             Step::Row(row) => row,
         };
+        let lines = (!self.layout.is_export).then(|| row.as_separate_lines(self.separator));
+        let Some(lines) = lines.flatten() else {
+            return self.take_row(row);
+        };
+        self.joined.get_or_insert(row.line);
+        // Many programs that write tabs never quote. With other separators, quotes mean what RFC 4180 says.
+        if self.separator != '\t' {
+            return self.take_row(row);
+        }
+        self.unseen.extend(lines);
+        self.next_waiting()
+    }
+
+    fn take_row(&mut self, row: Row) -> Next {
         match self.layout.take(&row) {
             Kind::Nothing => None,
             Kind::Below if self.below.len() < MOST_BELOW => {
@@ -330,7 +388,13 @@ impl Table {
 
     /// The next of the rows that turned out to be records.
     fn next_waiting(&mut self) -> Next {
-        self.waiting = self.waiting.checked_sub(1)?;
+        while self.waiting == 0 {
+            let row = self.unseen.pop_front()?;
+            if let Some(next) = self.take_row(row) {
+                return Some(next);
+            }
+        }
+        self.waiting -= 1;
         let row = self.below.pop_front()?;
         Some(self.record(&row))
     }
@@ -368,15 +432,17 @@ fn of_json_line(line: Result<Line, Wrong>, meaning: &Meaning) -> Next {
     }
 }
 
-fn of_json((line, text): (u64, String), meaning: &Meaning) -> Result<FileRecord, Wrong> {
+pub fn of_json((line, text): (u64, String), meaning: &Meaning) -> Result<FileRecord, Wrong> {
     json::check(&text, line)?;
     let text = text.trim();
     let mut draft = meaning.draft(line);
     if text.starts_with('{') {
-        for (at, (name, value)) in json::members(text).into_iter().enumerate() {
-            let member = draft.member(at, &name, value);
+        let members = json::members(text);
+        for (at, (name, value)) in members.iter().enumerate() {
+            let member = draft.member(at, name, value);
             member.map_err(|wrong| wrong.at(line))?;
         }
+        draft.end_object(members.is_empty());
     } else {
         draft.value(text)
     }
@@ -388,7 +454,7 @@ fn of_line(line: Result<Line, Wrong>) -> Next {
         Ok(line) => line,
         Err(wrong) => return Some(Err(wrong)),
     };
-    if text.trim().is_empty() {
+    if text.is_empty() {
         return None;
     }
     Some(Ok(FileRecord {

@@ -36,6 +36,44 @@ impl Row {
         (0..self.width()).map(|at| self.field(at))
     }
 
+    /// The lines of this row as rows of their own, if each of them has all its fields: then the quotes that join the lines
+    /// may be text, as in `"Unclosed` and `12"`.
+    pub fn as_separate_lines(&self, separator: char) -> Option<Vec<Row>> {
+        let width = self.width();
+        if width < 2 || !self.text.contains('\n') {
+            return None;
+        }
+        let begin = |line: u64| Row {
+            line,
+            ..Row::default()
+        };
+        let (mut rows, mut row) = (Vec::new(), begin(self.line));
+        let is_whole = |row: &Row| row.width() == width && !row.field(0).is_empty();
+        for field in self.fields() {
+            if !field.contains('\n') {
+                row.push(field);
+                continue;
+            }
+            let written = format!("\"{}\"", field.replace('"', "\"\""));
+            for (number, line) in written.lines().enumerate() {
+                if number > 0 {
+                    let next = begin(row.line + 1);
+                    rows.push(Some(std::mem::replace(&mut row, next)).filter(is_whole)?);
+                }
+                line.split(separator)
+                    .take(width + 1)
+                    .for_each(|part| row.push(part));
+            }
+        }
+        rows.push(Some(row).filter(is_whole)?);
+        Some(rows)
+    }
+
+    fn push(&mut self, field: &str) {
+        self.text.push_str(field);
+        self.ends.push(self.text.len());
+    }
+
     /// How many fields hold something.
     pub fn filled(&self) -> usize {
         self.fields().filter(|field| !field.is_empty()).count()

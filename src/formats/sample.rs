@@ -2,17 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use encoding_rs::Encoding;
+use encoding_rs::{Encoding, UTF_8, X_USER_DEFINED};
 
+use super::columns::Columns;
+use super::dumps::{self, DumpFormat};
 use super::encoding::{self, Decoding};
 use super::json::{self, Values};
 use super::lines::Lines;
-use super::meaning::Meaning;
-use super::numbers::{self, Numbers};
+use super::numbers::Numbers;
 use super::reader::{Source, Table};
 use super::rows::Row;
 use super::table::{self, Kind};
-use super::times::{self, Dates};
 use super::{COLUMNS, FileRecord, RecordReader, Wrong, names};
 use crate::inspect::{Column, ColumnUse, FileFormat, FileReading};
 
@@ -20,6 +20,8 @@ use crate::inspect::{Column, ColumnUse, FileFormat, FileReading};
 const RECORDS: usize = 50;
 /// Fields of each column that a sample shows.
 const EXAMPLES: usize = 10;
+/// Fields from which the roles of columns are detected. Short rows below many names would otherwise take gigabytes.
+const DETECTION_FIELDS: usize = 1024 * 1024;
 
 /// What the beginning of a file shows.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,6 +32,8 @@ pub struct Sample {
     pub examples: Vec<Vec<String>>,
     /// The first ones.
     pub records: Vec<FileRecord>,
+    /// Partitions that a topic needs for those that the sample names.
+    pub partitions: i32,
     /// The first thing that cannot be read, if any.
     pub wrong: Option<Wrong>,
     /// What was found out and may surprise, as sentences.
@@ -61,7 +65,10 @@ pub fn sample(
     let notes = std::mem::take(&mut found.notes);
     let mut reader = RecordReader::of_sample(found, beginning, is_whole);
     let (mut records, mut wrong) = (Vec::new(), None);
+    let mut partitions = 0;
     while let Some(next) = reader.next() {
+        let named = next.as_ref().ok().and_then(|record| record.partition);
+        partitions = partitions.max(named.map_or(0, |named| named.0.saturating_add(1)));
         match next {
             Ok(record) if records.len() < RECORDS => records.push(record),
             Ok(_) => {}
@@ -72,6 +79,7 @@ pub fn sample(
         reading,
         examples,
         records,
+        partitions,
         wrong,
         notes,
         left_out: reader.left_out().to_vec(),
@@ -86,7 +94,14 @@ pub fn find_out(
     wished: &FileReading,
 ) -> Result<Found, Wrong> {
     let label = wished.encoding.as_deref();
-    let (encoding, note) = encoding::find(label, beginning, is_whole)?;
+    let keeps_bytes = dumps::is_from_kcat(beginning)
+        && label.is_none_or(|label| Encoding::for_label(label.as_bytes()) == Some(UTF_8));
+    let (named, note) = if keeps_bytes {
+        (UTF_8, None)
+    } else {
+        encoding::find(label, beginning, is_whole)?
+    };
+    let encoding = if keeps_bytes { X_USER_DEFINED } else { named };
     let mut text = String::new();
     // What is wrong in it is reported once reading comes to it.
     let _ = Decoding::new(encoding).decode(beginning, is_whole, &mut text);
@@ -95,7 +110,7 @@ pub fn find_out(
         .unwrap_or_else(|| find_format(file_name, &text, is_whole));
     let reading = FileReading {
         format: Some(format),
-        encoding: Some(encoding.name().to_lowercase()),
+        encoding: Some(named.name().to_lowercase()),
         time_zone: wished.time_zone.clone().or(Some("UTC".to_owned())),
         ..wished.clone()
     };
@@ -105,17 +120,25 @@ pub fn find_out(
         FileFormat::Lines => of_lines(&text, reading),
     };
     found.encoding = encoding;
+    if keeps_bytes {
+        for example in found.examples.iter_mut().flatten() {
+            let bytes = dumps::original_bytes(example.as_bytes());
+            *example = String::from_utf8_lossy(&bytes).into_owned();
+        }
+    }
     found.notes.extend(note);
     Ok(found)
 }
 
-fn find_format(file_name: &str, text: &str, is_whole: bool) -> FileFormat {
+pub fn find_format(file_name: &str, text: &str, is_whole: bool) -> FileFormat {
     let ending = names::ending(file_name);
     let first = text.lines().find(|line| !line.trim().is_empty());
     let first = first.unwrap_or_default().trim();
     let is_json = first.starts_with(['{', '[']);
     // A line that is a whole object stands for itself where the name does not speak of JSON.
-    let is_value = is_json && json::check(first, 1).is_ok();
+    let is_cut = !is_whole && !text.trim_start().contains(['\n', '\r']);
+    let is_value =
+        is_json && (json::check(first, 1).is_ok() || (is_cut && json::begins_well(first)));
     match ending.as_str() {
         "json" | "jsonl" | "ndjson" | "geojson" => json_format(text),
         "csv" | "tsv" | "tab" if is_value && first.starts_with('{') => json_format(text),
@@ -138,7 +161,7 @@ fn has_json(text: &str, is_whole: bool) -> bool {
 }
 
 /// One array, unless others follow it.
-fn json_format(text: &str) -> FileFormat {
+pub fn json_format(text: &str) -> FileFormat {
     let text = text.trim_start();
     if !text.starts_with('[') {
         return FileFormat::JsonLines;
@@ -151,24 +174,30 @@ fn json_format(text: &str) -> FileFormat {
     }
 }
 
-fn of_table(text: &str, is_whole: bool, mut reading: FileReading) -> Result<Found, Wrong> {
-    let separator = match reading.separator {
-        Some(wished) => u8::try_from(wished).ok().filter(|byte| can_separate(*byte)),
-        None => table::named_separator(text).or_else(|| Some(table::find_separator(text))),
+/// The separator that was asked for, that the file names, or that its rows show; and a note about it.
+fn separator_of(
+    text: &str,
+    is_whole: bool,
+    wished: Option<char>,
+) -> Result<(u8, Option<String>), Wrong> {
+    let Some(wished) = wished else {
+        let named = table::named_separator(text).map(|named| (named, None));
+        return Ok(named.unwrap_or_else(|| table::find_separator(text, is_whole)));
     };
-    let Some(separator) = separator else {
-        let wished = reading.separator.unwrap_or_default().to_string();
+    let Some(separator) = u8::try_from(wished).ok().filter(|byte| can_separate(*byte)) else {
         let why = "cannot be the separator of a table";
-        return Err(Wrong::new(
-            &wished,
-            why,
-            "choose a comma, a semicolon, a tab or |",
-        ));
+        let remedy = "choose a comma, a semicolon, a tab or |";
+        return Err(Wrong::new(&wished.to_string(), why, remedy));
     };
+    Ok((separator, None))
+}
+
+fn of_table(text: &str, is_whole: bool, mut reading: FileReading) -> Result<Found, Wrong> {
+    let (separator, note) = separator_of(text, is_whole, reading.separator)?;
     let rows = table::rows_of(text, separator, is_whole);
     let mut layout = table::find_layout(text, &rows, reading.has_header);
     let mut seen = layout.clone();
-    let records: Vec<&Row> = rows
+    let mut records: Vec<&Row> = rows
         .iter()
         .filter(|row| seen.take(row) == Kind::Record)
         .collect();
@@ -183,12 +212,15 @@ fn of_table(text: &str, is_whole: bool, mut reading: FileReading) -> Result<Foun
         None => records.iter().copied().filter_map(extent).max(),
     };
     let names = column_names(layout.header.as_ref(), widest.map_or(0, |at| at + 1));
+    records.truncate(DETECTION_FIELDS / names.len().max(1));
     let fields = |at: usize| records.iter().map(move |row| row.field(at));
     let examples = |at: usize| fields(at).take(EXAMPLES).map(str::to_owned).collect();
     let lines: Vec<u64> = records.iter().map(|row| row.line).collect();
     let texts = Columns {
         fields: (0..names.len()).map(|at| fields(at).collect()).collect(),
         lines,
+        dump: DumpFormat::of_table(&names),
+        is_json: false,
         names,
     };
     let numbers = Numbers {
@@ -196,6 +228,7 @@ fn of_table(text: &str, is_whole: bool, mut reading: FileReading) -> Result<Foun
         has_points: separator == b',',
     };
     let mut notes = std::mem::take(&mut layout.notes);
+    notes.extend(note);
     let mut meaning = texts.meaning(&mut reading, numbers, &mut notes)?;
     if let Some(header) = &layout.header {
         let unnamed = (0..texts.names.len()).filter(|at| header.field(*at).is_empty());
@@ -205,7 +238,7 @@ fn of_table(text: &str, is_whole: bool, mut reading: FileReading) -> Result<Foun
     reading.has_header = Some(layout.header.is_some());
     Ok(Found {
         reading,
-        encoding: encoding_rs::UTF_8,
+        encoding: UTF_8,
         examples: (0..texts.names.len()).map(examples).collect(),
         source: Source::Table(Box::new(Table::new(separator, layout, meaning))),
         notes,
@@ -234,89 +267,6 @@ fn column_names(header: Option<&Row>, width: usize) -> Vec<String> {
         names.push(own);
     }
     names
-}
-
-/// The columns of a sample, or the members of its objects, with all their fields as text.
-struct Columns<'a> {
-    names: Vec<String>,
-    fields: Vec<Vec<&'a str>>,
-    /// Where each record begins.
-    lines: Vec<u64>,
-}
-
-impl Columns<'_> {
-    /// Decides what each column is, and how its dates and numbers are meant.
-    fn meaning(
-        &self,
-        reading: &mut FileReading,
-        mut numbers: Numbers,
-        notes: &mut Vec<String>,
-    ) -> Result<Meaning, Wrong> {
-        let mut dates = Dates::new(reading.date_order, reading.time_zone.as_deref())?;
-        let is_time = |at: usize| {
-            let mut fields = self.fields[at].iter().filter(|field| !field.is_empty());
-            fields.all(|field| dates.can_be(field))
-        };
-        let mut columns = names::uses(&self.names, is_time);
-        self.add_clock(&mut columns);
-        let wished = reading.columns.take().unwrap_or_default();
-        for (column, wished) in columns.iter_mut().zip(wished) {
-            *column = wished;
-        }
-        let of_use = |is: ColumnUse| {
-            let columns = columns.iter().enumerate();
-            let found = columns.filter(move |(_, column)| column.is == is);
-            found.map(|(at, _)| at).collect::<Vec<usize>>()
-        };
-        let times = of_use(ColumnUse::Timestamp);
-        if dates.order.is_none() {
-            for at in &times {
-                let order = times::find_order(self.fields[*at].iter().copied());
-                let in_place = |wrong: Wrong| {
-                    let line = self.lines[wrong.line as usize];
-                    wrong.at(line).in_column(&self.names[*at])
-                };
-                dates.order = order.map_err(in_place)?.or(dates.order);
-            }
-        }
-        for at in of_use(ColumnUse::Number) {
-            let mut marks = self.fields[at]
-                .iter()
-                .filter_map(|field| numbers::mark_of(field));
-            numbers.mark = numbers.mark.or_else(|| marks.next());
-        }
-        if let Some(at) = times.first() {
-            let name = &columns[*at].name;
-            notes.push(format!(
-                "Column `{name}` becomes the timestamps, by which a topic's retention deletes records."
-            ));
-        }
-        let meaning = Meaning::new(&columns, dates.clone(), numbers)?;
-        reading.date_order = dates.order;
-        reading.columns = Some(columns);
-        Ok(meaning)
-    }
-
-    /// Date and time of day may stand in two columns.
-    fn add_clock(&self, columns: &mut [Column]) {
-        let is_all = |at: usize, is: fn(&str) -> bool| {
-            let mut fields = self.fields[at].iter().filter(|field| !field.is_empty());
-            fields.clone().next().is_some() && fields.all(|field| is(field))
-        };
-        let has_day = columns
-            .iter()
-            .position(|column| column.is == ColumnUse::Timestamp);
-        if !has_day.is_some_and(|at| is_all(at, times::is_day)) {
-            return;
-        }
-        let is_clock = |at: usize| {
-            names::of_name(&self.names[at]) == Some(ColumnUse::Timestamp)
-                && is_all(at, times::is_clock)
-        };
-        if let Some(at) = (0..columns.len()).find(|at| is_clock(*at)) {
-            columns[at].is = ColumnUse::Timestamp;
-        }
-    }
 }
 
 /// Whether the first line is a whole value, or is broken and followed by a line that is a whole object.
@@ -349,9 +299,13 @@ fn values_of(text: &str, is_array: bool) -> Vec<(u64, String)> {
     found
 }
 
-fn of_json(text: &str, is_whole: bool, mut reading: FileReading) -> Result<Found, Wrong> {
-    let is_array = reading.format == Some(FileFormat::JsonArray);
-    let is_per_line = !is_array && is_one_value_per_line(text);
+/// The values of a sample that are JSON, each with its line; and whether the only one is cut.
+fn valid_values(
+    text: &str,
+    is_whole: bool,
+    is_array: bool,
+    is_per_line: bool,
+) -> (Vec<(u64, String)>, bool) {
     let mut found = if is_per_line {
         // Line by line, because a broken value would swallow those after it.
         json_lines(text)
@@ -361,15 +315,21 @@ fn of_json(text: &str, is_whole: bool, mut reading: FileReading) -> Result<Found
         values_of(text, is_array)
     };
     found.retain(|(line, value)| json::check(value, *line).is_ok());
-    if let (true, Some(start)) = (found.is_empty() && !is_whole, text.find('{')) {
-        // The first object is longer than the sample. The names at its beginning say what it is.
-        found.push((1, text[start..].to_owned()));
-    }
+    // The first object is longer than the sample. The names at its beginning say what it is.
+    let cut = text.find('{').filter(|_| found.is_empty() && !is_whole);
+    found.extend(cut.map(|start| (1, text[start..].to_owned())));
+    (found, cut.is_some())
+}
+
+fn of_json(text: &str, is_whole: bool, mut reading: FileReading) -> Result<Found, Wrong> {
+    let is_array = reading.format == Some(FileFormat::JsonArray);
+    let is_per_line = !is_array && is_one_value_per_line(text);
+    let (found, is_cut) = valid_values(text, is_whole, is_array, is_per_line);
     let objects = found.iter().filter(|(_, value)| value.starts_with('{'));
-    let objects: Vec<(u64, Vec<(String, &str)>)> = objects
-        .map(|(line, object)| (*line, json::members(object)))
-        .collect();
-    let names = member_names(&objects);
+    let objects = objects.map(|(line, object)| (*line, json::members(object)));
+    let mut objects: Vec<(u64, Vec<(String, &str)>)> = objects.collect();
+    let (names, dump) = member_names(&objects, is_cut);
+    objects.truncate(DETECTION_FIELDS / names.len().max(1));
     let field = |members: &[(String, &str)], name: &String| {
         let member = members.iter().find(|(found, _)| found == name);
         let bytes = member.and_then(|(_, json)| json::payload(json));
@@ -387,14 +347,19 @@ fn of_json(text: &str, is_whole: bool, mut reading: FileReading) -> Result<Found
             .map(|fields| fields.iter().map(String::as_str).collect())
             .collect(),
         lines: objects.iter().map(|(line, _)| *line).collect(),
+        dump,
+        is_json: true,
     };
     let numbers = Numbers {
         mark: None,
         has_points: true,
     };
     let mut notes = Vec::new();
-    if let [(_, members)] = &objects[..]
-        && let Some((name, _)) = members.iter().find(|(_, json)| is_list_of_objects(json))
+    let is_of_record = |name: &str| names::has_all_headers(name) || names::is_payload(name);
+    if let ([(_, members)], None) = (&objects[..], dump)
+        && let Some((name, _)) = members
+            .iter()
+            .find(|(name, json)| !is_of_record(name) && is_list_of_objects(json))
     {
         notes.push(format!(
             "The file is one object, so it is one record. To import what its member `{name}` lists, save that list alone."
@@ -411,7 +376,7 @@ fn of_json(text: &str, is_whole: bool, mut reading: FileReading) -> Result<Found
     let first = |fields: &Vec<String>| fields.iter().take(EXAMPLES).cloned().collect();
     Ok(Found {
         reading,
-        encoding: encoding_rs::UTF_8,
+        encoding: UTF_8,
         source,
         examples: fields.iter().map(first).collect(),
         notes,
@@ -425,8 +390,11 @@ fn is_list_of_objects(json: &str) -> bool {
             .is_some_and(|first| first.starts_with('{'))
 }
 
-/// The names of all members, each once, in their order.
-fn member_names(objects: &[(u64, Vec<(String, &str)>)]) -> Vec<String> {
+/// The names of all members, each once, in their order; and the tool that writes such objects.
+fn member_names(
+    objects: &[(u64, Vec<(String, &str)>)],
+    is_cut: bool,
+) -> (Vec<String>, Option<DumpFormat>) {
     let mut names: Vec<String> = Vec::new();
     for (name, _) in objects.iter().flat_map(|(_, members)| members) {
         if names.len() < COLUMNS && !names.contains(name) {
@@ -434,6 +402,22 @@ fn member_names(objects: &[(u64, Vec<(String, &str)>)]) -> Vec<String> {
         }
     }
     let first = objects.first().map_or(&[][..], |(_, members)| members);
+    let first_names: Vec<String> = first.iter().map(|(name, _)| name.clone()).collect();
+    let detect = if is_cut {
+        DumpFormat::of_cut_object
+    } else {
+        DumpFormat::of_object
+    };
+    if let Some(dump) = detect(&first_names) {
+        // rpk leaves out the value of a tombstone.
+        if !names
+            .iter()
+            .any(|name| name == "value" || name == "payload")
+        {
+            names.push("value".to_owned());
+        }
+        return (names, Some(dump));
+    }
     // Records as klar writes them can have no other members: what is misspelled must not become part of the value.
     if first.iter().any(|(name, _)| names::is_payload(name))
         && first.iter().all(|(name, _)| names::is_exact(name))
@@ -443,7 +427,7 @@ fn member_names(objects: &[(u64, Vec<(String, &str)>)]) -> Vec<String> {
             names.push("value".to_owned());
         }
     }
-    names
+    (names, None)
 }
 
 fn of_lines(text: &str, mut reading: FileReading) -> Found {
@@ -453,10 +437,10 @@ fn of_lines(text: &str, mut reading: FileReading) -> Found {
     }]);
     reading.has_header = Some(false);
     reading.separator = reading.separator.or(Some(','));
-    let lines = text.lines().filter(|line| !line.trim().is_empty());
+    let lines = text.lines().filter(|line| !line.is_empty());
     Found {
         reading,
-        encoding: encoding_rs::UTF_8,
+        encoding: UTF_8,
         source: Source::Lines(Lines::new(text)),
         examples: vec![lines.take(EXAMPLES).map(str::to_owned).collect()],
         notes: Vec::new(),

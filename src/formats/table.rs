@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use super::rows::{Row, Rows, Step};
-use super::{excerpt, names};
+use super::{excerpt, json, names};
 
 /// Rows that show how a table is laid out.
 const LAYOUT_ROWS: usize = 1000;
@@ -13,12 +13,12 @@ const LAYOUT_ROWS: usize = 1000;
 const HEADER_ROWS: usize = 20;
 /// Bytes of text in which the separator is looked for.
 const SEPARATOR_BYTES: usize = 64 * 1024;
-/// First words of rows that add up the rows above.
+/// Labels of rows that add up the rows above.
 const TOTALS: &[&str] = &[
     "total",
     "totals",
     "sum",
-    "grand",
+    "grand total",
     "summe",
     "gesamt",
     "gesamtsumme",
@@ -50,7 +50,9 @@ pub struct Layout {
     pub first_line: u64,
     /// What was left out above the records, as sentences.
     pub notes: Vec<String>,
-    is_export: bool,
+    pub is_export: bool,
+    /// How many rows repeat the column names, and the line of the first.
+    pub repeated_headers: Option<(u64, u64)>,
     /// The columns that all records so far have filled.
     full: Vec<bool>,
     /// The line of the last record if it reads like totals.
@@ -61,7 +63,11 @@ pub struct Layout {
 impl Layout {
     /// Looks at the next row.
     pub fn take(&mut self, row: &Row) -> Kind {
-        if row.line < self.first_line || self.is_header(row) {
+        if row.line < self.first_line {
+            return Kind::Nothing;
+        }
+        if self.is_header(row) {
+            self.repeated_headers.get_or_insert((0, row.line)).0 += 1;
             return Kind::Nothing;
         }
         if row.filled() == 0 {
@@ -72,7 +78,7 @@ impl Layout {
             return Kind::Below;
         }
         self.is_after_blank = false;
-        self.total = (!self.is_export && is_total(row.field(0))).then_some(row.line);
+        self.total = (!self.is_export && begins_like_total(row.field(0))).then_some(row.line);
         self.full
             .resize(self.full.len().max(row.width()), self.full.is_empty());
         for (at, is_full) in self.full.iter_mut().enumerate() {
@@ -104,11 +110,16 @@ impl Layout {
     }
 }
 
-/// Whether a field begins like those of rows that add up the rows above.
+/// Whether a field is nothing but the label of a row that adds up the rows above.
 fn is_total(field: &str) -> bool {
+    let label = field.trim_end_matches([':', ' ']);
+    TOTALS.iter().any(|total| label.eq_ignore_ascii_case(total))
+}
+
+/// Such as `Total (3 rows)`, but also `Total Recall`.
+fn begins_like_total(field: &str) -> bool {
     let word = field.split(|c: char| !c.is_alphabetic()).next();
-    let is_word = |total: &&str| word.is_some_and(|word| word.eq_ignore_ascii_case(total));
-    TOTALS.iter().any(is_word)
+    is_total(field) || word.is_some_and(is_total)
 }
 
 fn name_at(header: &Row, at: usize) -> &str {
@@ -131,7 +142,11 @@ pub fn rows_of(text: &str, separator: u8, is_whole: bool) -> Vec<Row> {
     {
         found.push(row);
     }
-    found
+    let lines = |row: Row| {
+        let lines = (separator == b'\t').then(|| row.as_separate_lines('\t'));
+        lines.flatten().unwrap_or_else(|| vec![row])
+    };
+    found.into_iter().flat_map(lines).collect()
 }
 
 /// The separator that a first line such as `sep=;` names. Spreadsheets write it and do not count it as a row.
@@ -144,24 +159,34 @@ pub fn named_separator(text: &str) -> Option<u8> {
         .filter(|_| named.chars().count() == 1)
 }
 
-/// The separator that parts most rows into the same number of fields.
-pub fn find_separator(text: &str) -> u8 {
+/// The separator that parts most rows into the same number of fields, and a note if commas do that as well.
+pub fn find_separator(text: &str, is_whole: bool) -> (u8, Option<String>) {
+    // A row that is cut has lost fields, and must not count against its separator.
+    let is_whole = is_whole && text.len() <= SEPARATOR_BYTES;
     let text = &text[..text.floor_char_boundary(SEPARATOR_BYTES)];
+    let is_whole = is_whole || !text.contains(['\n', '\r']);
     let score = |separator: u8| {
-        let rows = rows_of(text, separator, true);
+        let rows = rows_of(text, separator, is_whole);
         let widths = rows.iter().map(Row::width).filter(|width| *width > 1);
         most_frequent(widths).map_or(0, |(_, count)| count)
     };
     // Of equals the last wins: commas turn up in texts and numbers, tabs hardly ever.
     let candidates = [b',', b'|', b';', b'\t'].map(|separator| (score(separator), separator));
-    let best = candidates.into_iter().max_by_key(|(score, _)| *score);
-    best.filter(|(score, _)| *score > 0)
-        .map_or(b',', |(_, separator)| separator)
+    match candidates.into_iter().max_by_key(|(score, _)| *score) {
+        None | Some((0, _)) => (b',', None),
+        Some((score, separator)) => {
+            let is_tie = score == candidates[0].0 && matches!(separator, b'|' | b';');
+            let shown = char::from(separator);
+            let note =
+                || format!("Rows are split at `{shown}`, although commas would fit as well.");
+            (separator, is_tie.then(note))
+        }
+    }
 }
 
 /// Whether text whose name does not say so is a table: all rows are alike, and the first one names the columns.
 pub fn is_table(text: &str, is_whole: bool) -> bool {
-    let rows = rows_of(text, find_separator(text), is_whole);
+    let rows = rows_of(text, find_separator(text, is_whole).0, is_whole);
     let rows: Vec<&Row> = rows.iter().filter(|row| row.filled() > 0).collect();
     let is_alike =
         rows.len() > 1 && rows[0].width() > 1 && rows.iter().all(|r| r.width() == rows[0].width());
@@ -193,11 +218,12 @@ pub fn find_layout(text: &str, rows: &[Row], has_header: Option<bool>) -> Layout
         first_line,
         notes: Vec::new(),
         is_export: export.is_some(),
+        repeated_headers: None,
         full: Vec::new(),
         total: None,
         is_after_blank: false,
     };
-    let Some((header, is_sure)) = header else {
+    let Some((header, _)) = header else {
         if let Some(first) = first_below_title(&rows) {
             layout.first_line = rows[first].line;
             let text = excerpt(
@@ -215,7 +241,8 @@ pub fn find_layout(text: &str, rows: &[Row], has_header: Option<bool>) -> Layout
         return layout;
     };
     layout.first_line = rows[header].line + 1;
-    if !is_sure && has_header.is_none() {
+    // Text above numbers may as well be a record with `n/a` in it.
+    if has_header.is_none() && !has_known_names(rows[header]) {
         let line = rows[header].line;
         let note = format!("Line {line} is read as the names of the columns.");
         layout.notes.push(note);
@@ -272,8 +299,9 @@ fn find_header(rows: &[&Row]) -> Option<(usize, bool)> {
     }
     // Names of groups of columns may stand above their names, and comments above both.
     for next in &candidates[found + 1..] {
+        let is_fuller = rows[*next].filled() > rows[header].filled();
         let is_above =
-            rows[*next].filled() > rows[header].filled() || rows[header].field(0).starts_with('#');
+            (is_fuller && has_known_names(rows[*next])) || rows[header].field(0).starts_with('#');
         if !is_above || !names(next) || has_units(rows[*next]) {
             break;
         }
@@ -291,8 +319,8 @@ fn most_frequent(numbers: impl Iterator<Item = usize>) -> Option<(usize, usize)>
     counts.into_iter().max_by_key(|(_, count)| *count)
 }
 
-/// Whether the first row is a record as those below it: it has a number, a date or an address, or a field that comes
-/// again in its column. Names hardly ever do.
+/// Whether the first row is a record as those below it: it has a number, a date, an address or JSON, or a field that
+/// comes again in its column. Names hardly ever do.
 fn is_data(rows: &[&Row]) -> bool {
     let Some((row, below)) = rows.split_first() else {
         return false;
@@ -301,7 +329,8 @@ fn is_data(rows: &[&Row]) -> bool {
         let field = row.field(at);
         let is_repeated = || below.iter().any(|other| other.field(at) == field);
         let is_address = field.contains('@') || field.contains("://");
-        is_typed(field) || is_address || (!field.is_empty() && is_repeated())
+        let is_json = field.starts_with(['{', '[']) && json::check(field, 1).is_ok();
+        is_typed(field) || is_address || is_json || (!field.is_empty() && is_repeated())
     })
 }
 

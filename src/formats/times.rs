@@ -33,6 +33,9 @@ const WEEKDAYS: [&str; 7] = [
 ];
 /// Numbers below this one, which as seconds since 1970 is a day in 1973, are milliseconds.
 const LEAST_SECONDS: u64 = 100_000_000;
+/// The years 1980 to 2099, in milliseconds since 1970. A number outside them is more likely a year, a duration or a date such
+/// as 202401311200 than a time since 1970.
+const PLAUSIBLE_MS: std::ops::Range<i64> = 315_532_800_000..4_102_444_800_000;
 /// Longer text is no moment.
 const MOST_BYTES: usize = 64;
 
@@ -41,6 +44,8 @@ const MOST_BYTES: usize = 64;
 pub struct Dates {
     pub order: Option<DateOrder>,
     pub zone: TimeZone,
+    /// Whole numbers are milliseconds, as Kafka has them. Otherwise their size decides the unit.
+    pub counts_ms: bool,
 }
 
 /// A moment as it is written.
@@ -67,7 +72,11 @@ impl Dates {
                 Wrong::new(name, "is not a time zone", remedy)
             })?,
         };
-        Ok(Dates { order, zone })
+        Ok(Dates {
+            order,
+            zone,
+            counts_ms: false,
+        })
     }
 
     /// Milliseconds since the Unix epoch.
@@ -76,15 +85,11 @@ impl Dates {
         if let Some(time) = Time::from_iso(text) {
             return Ok(time.as_ms());
         }
-        if let Some(ms) = text.strip_prefix("ms ").and_then(|ms| ms.parse().ok()) {
+        let ms = text.strip_prefix("ms ").or(self.counts_ms.then_some(text));
+        if let Some(ms) = ms.and_then(|ms| ms.parse().ok()) {
             return Ok(ms);
         }
-        let number = text.strip_prefix('-').unwrap_or(text);
-        if number.starts_with(|c: char| c.is_ascii_digit())
-            && number.chars().all(|c| c.is_ascii_digit() || c == '.')
-            && number.matches('.').count() < 2
-            && compact_date(text).is_none()
-        {
+        if is_number(text) {
             return since_epoch(text);
         }
         let Some(written) = read(text) else {
@@ -93,16 +98,19 @@ impl Dates {
         self.moment(text, &written)
     }
 
-    /// Whether text is a moment in one of the two orders. Small numbers rather are counts or durations.
+    /// Whether text is a number that would become a time which nobody means, such as `2019` in 1970.
+    pub fn is_implausible(&self, text: &str) -> bool {
+        is_number(text.trim()) && self.parse(text).is_ok_and(|ms| !PLAUSIBLE_MS.contains(&ms))
+    }
+
+    /// Whether text is a plausible moment in one of the two orders.
     pub fn can_be(&self, text: &str) -> bool {
-        let number = text.trim().parse::<i64>().ok();
-        let is_small = number.is_some_and(|number| number.unsigned_abs() < LEAST_SECONDS);
-        if is_small && compact_date(text.trim()).is_none() {
+        if self.is_implausible(text) {
             return false;
         }
         let orders = [DateOrder::DayFirst, DateOrder::MonthFirst].map(|order| Dates {
             order: Some(order),
-            zone: self.zone.clone(),
+            ..self.clone()
         });
         orders.iter().any(|dates| dates.parse(text).is_ok())
     }
@@ -135,6 +143,15 @@ impl Dates {
         });
         moment.map(|m| m.as_millisecond()).map_err(|_| no_date())
     }
+}
+
+/// Whether text is a number, and not a date such as `20261223`.
+fn is_number(text: &str) -> bool {
+    let number = text.strip_prefix('-').unwrap_or(text);
+    number.starts_with(|c: char| c.is_ascii_digit())
+        && number.chars().all(|c| c.is_ascii_digit() || c == '.')
+        && number.matches('.').count() < 2
+        && compact_date(text).is_none()
 }
 
 fn ambiguous(text: &str) -> Wrong {

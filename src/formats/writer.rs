@@ -126,13 +126,17 @@ fn cell(bytes: Option<&[u8]>) -> (String, String) {
     let Ok(text) = std::str::from_utf8(bytes) else {
         return (String::new(), STANDARD.encode(bytes));
     };
+    let mark = if needs_apostrophe(text) { "'" } else { "" };
+    (format!("{mark}{text}"), String::new())
+}
+
+/// Whether a table has an apostrophe before this text.
+pub fn needs_apostrophe(text: &str) -> bool {
     let is_blank = |c: char| c.is_whitespace() || c.is_control();
     let is_formula = |c: char| "=+-@＝＋－＠".contains(c);
-    let needs_mark = text.is_empty()
+    text.is_empty()
         || text.starts_with(['\'', '\t', '\r', '\n'])
-        || text.trim_start_matches(is_blank).starts_with(is_formula);
-    let mark = if needs_mark { "'" } else { "" };
-    (format!("{mark}{text}"), String::new())
+        || text.trim_start_matches(is_blank).starts_with(is_formula)
 }
 
 /// A moment as text; as a number where the calendar ends.

@@ -84,7 +84,7 @@ pub struct ImportPlan {
     /// Leave out so many records at the beginning of the file, to go on after an import that ended early.
     #[serde(default)]
     pub skip: u64,
-    /// Leave out what cannot become a record, and count it. Otherwise the import ends there.
+    /// Leave out what cannot become a record or what the topic would refuse, and count it. Otherwise nothing is written.
     #[serde(default)]
     pub skip_wrong: bool,
 }
@@ -164,7 +164,7 @@ pub struct TransferSnapshot {
     pub since: Time,
     /// Records that were acknowledged, or written to the file.
     pub records: u64,
-    /// How far it is of `of`: bytes read of the file, or records looked at in the topic.
+    /// Progress towards `of`: records looked at for an export; for an import, bytes of the file, whose check is the first half.
     pub done: u64,
     pub of: u64,
     pub state: TransferState,

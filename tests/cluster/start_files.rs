@@ -261,7 +261,12 @@ fn scenes_and_examples_are_applied_as_they_stand() {
         std::fs::write(&file, example.split("```").next().unwrap()).unwrap();
         files.push(file);
     }
-    assert_eq!(files.len(), 4);
+    assert_eq!(files.len(), 5);
+    std::fs::write(
+        dir.path().join("cars.csv"),
+        "name,price,seats\nEnte,900,4\n",
+    )
+    .unwrap();
     for file in &files {
         let name = file.file_name().unwrap().to_str().unwrap();
         klar.ctl_ok(&["apply", file.to_str().unwrap()]);
@@ -299,4 +304,31 @@ fn scenes_and_examples_are_applied_as_they_stand() {
         "{\"command\":\"remove_made\",\"name\":\"records.toml\"}",
     ]);
     assert_eq!(own_topics(&klar.snapshot()), ["mine"]);
+}
+
+#[test]
+fn records_are_checked_before_any_is_written_and_guesses_are_reported() {
+    let dir = fresh_dir();
+    let klar = Klar::on(dir.path());
+    let table = "sku,date\nbike,2020-01-01\nbell,2999-01-01\n";
+    std::fs::write(dir.path().join("due.csv"), table).unwrap();
+    let file = dir.path().join("due.toml");
+    let apply = |options: &str| {
+        let text = format!(
+            "[[topic]]\nname = 'lines'\nrecords = 'due.csv'\n[[topic]]\nname = 'due'\nrecords = {{ file = 'due.csv'{options} }}\n"
+        );
+        std::fs::write(&file, text).unwrap();
+        klar.ctl(&["apply", file.to_str().unwrap()])
+    };
+    let said = String::from_utf8(apply("").stderr).unwrap();
+    assert!(
+        said.contains("INVALID_TIMESTAMP (32): records of topic due: due.csv, line 3"),
+        "{said}"
+    );
+    let both = |picture: Value| (ends(&picture, "lines"), ends(&picture, "due"));
+    assert_eq!(both(klar.snapshot()), (vec![0], vec![0]));
+    let said =
+        String::from_utf8(apply(", text_column = 'date', compression = 'zstd'").stdout).unwrap();
+    assert!(said.contains("due.csv: It looks like a table"), "{said}");
+    assert_eq!(both(klar.snapshot()), (vec![3], vec![2]));
 }

@@ -179,12 +179,10 @@ fn a_wrong_record_is_named_before_anything_is_written() {
         said.contains("far.jsonl, line 2: cut has no partition 7"),
         "{said}"
     );
-    assert!(
-        said.contains("The record before it was written") && said.contains("--skip 1"),
-        "{said}"
-    );
+    assert!(said.contains("Nothing was written"), "{said}");
+    assert_eq!(read(&klar, "cut").len(), 2);
 
-    // The broker refuses the whole batch, and names the record.
+    // A compacted topic needs keys.
     klar.ctl_ok(&[
         "topics",
         "create",
@@ -407,4 +405,119 @@ fn a_wrong_first_line_is_skipped_like_any_other() {
     let records = read(&klar, "cut");
     let keys: Vec<_> = records.iter().map(|record| &record["key"]).collect();
     assert_eq!(keys, ["a", "b"]);
+}
+
+/// Asserts that an import and its dry run fail alike, and returns the message.
+fn refused(klar: &Klar, arguments: &[&str]) -> String {
+    let said = error_of(&klar.ctl(arguments));
+    let dry = error_of(&klar.ctl(&[arguments, &["--dry-run"]].concat()));
+    assert_eq!(said, dry);
+    assert!(said.contains("Nothing was written"), "{said}");
+    said
+}
+
+#[test]
+fn a_missing_topic_gets_the_partitions_that_the_file_names() {
+    let dir = fresh_dir();
+    let klar = Klar::on(dir.path());
+    let text = "{\"partition\":0,\"key\":\"a\",\"value\":\"1\"}\n{\"partition\":1,\"key\":\"b\",\"value\":\"2\"}\n";
+    let path = file(dir.path(), "two.jsonl", text);
+    let said = klar.ctl_ok(&["produce", "t", "--file", &path, "--dry-run"]);
+    assert!(
+        said.contains("t would be created with 2 partitions"),
+        "{said}"
+    );
+    assert!(klar.snapshot()["topics"].as_array().unwrap().is_empty());
+    let said = klar.ctl_ok(&["produce", "t", "--file", &path]);
+    assert!(
+        said.contains("1 in partition 0, 1 in partition 1"),
+        "{said}"
+    );
+    let said = refused(
+        &klar,
+        &["produce", "u", "--file", &path, "--partition", "5000"],
+    );
+    assert!(said.contains("at most 1000 partitions"), "{said}");
+}
+
+#[test]
+fn a_timestamp_that_the_topic_would_refuse_is_found_before_anything_is_sent() {
+    let dir = fresh_dir();
+    let klar = Klar::on(dir.path());
+    // The wrong row is far behind the sample and the first batch.
+    let rows = format!("1,2020-01-01,{}\n", "customer ".repeat(100)).repeat(1_000);
+    let path = file(
+        dir.path(),
+        "due.csv",
+        &format!("id,date,name\n{rows}2,2999-03-01,next\n"),
+    );
+    let said = refused(&klar, &["produce", "t", "--file", &path]);
+    assert!(
+        said.contains("INVALID_TIMESTAMP (32): due.csv, line 1002, column date"),
+        "{said}"
+    );
+    assert!(said.contains("--text-column date"), "{said}");
+    assert!(klar.snapshot()["topics"].as_array().unwrap().is_empty());
+    let mut without_klar = command();
+    without_klar
+        .args(["ctl", "--data-dir"])
+        .arg(dir.path().join("nowhere"));
+    without_klar.args(["produce", "t", "--file", &path, "--dry-run"]);
+    assert_eq!(error_of(&without_klar.output().unwrap()), said);
+
+    let said = klar.ctl_ok(&["produce", "t", "--file", &path, "--text-column", "date"]);
+    assert!(said.starts_with("1,001 records"), "{said}");
+    let said = klar.ctl_ok(&["produce", "t", "--file", &path, "--skip-wrong"]);
+    assert!(
+        said.starts_with("1,000 records") && said.contains("Left out: 1 "),
+        "{said}"
+    );
+    klar.ctl_ok(&[
+        "topics",
+        "create",
+        "stamped",
+        "--config",
+        "message.timestamp.type=LogAppendTime",
+    ]);
+    let said = klar.ctl_ok(&["produce", "stamped", "--file", &path]);
+    assert!(said.starts_with("1,001 records"), "{said}");
+}
+
+#[test]
+fn sizes_are_checked_as_the_broker_checks_them() {
+    let dir = fresh_dir();
+    let klar = Klar::on(dir.path());
+    klar.ctl_ok(&[
+        "topics",
+        "create",
+        "t",
+        "--config",
+        "max.message.bytes=2000",
+    ]);
+    // A batch adds 70 bytes to such a value. Together the short lines are larger than a batch may be.
+    let with_line = |bytes: usize| {
+        let text = format!("{}{}\n", "a short line\n".repeat(500), "x".repeat(bytes));
+        file(dir.path(), "lines.txt", &text)
+    };
+    let said = klar.ctl_ok(&["produce", "t", "--file", &with_line(1_930)]);
+    assert!(said.starts_with("501 records"), "{said}");
+    let path = with_line(1_931);
+    let said = refused(&klar, &["produce", "t", "--file", &path]);
+    let expected = "line 501: the record takes 2,001 bytes, and max.message.bytes of t is 2,000";
+    assert!(said.contains(expected), "{said}");
+    assert_eq!(read(&klar, "t").len(), 501);
+    klar.ctl_ok(&["produce", "t", "--file", &path, "--compression", "gzip"]);
+    assert_eq!(read(&klar, "t").len(), 1_002);
+}
+
+#[test]
+fn what_only_the_broker_refuses_is_reported_with_how_to_continue() {
+    let dir = fresh_dir();
+    let klar = Klar::on(dir.path());
+    let path = file(dir.path(), "two.csv", "key,value\na,1\nb,2\n");
+    let said = error_of(&klar.ctl(&["produce", "no/name", "--file", &path, "--skip", "1"]));
+    assert!(
+        said.contains("two.csv, line 3: ") && said.contains("--skip 1"),
+        "{said}"
+    );
 }

@@ -326,6 +326,24 @@ fn a_file_corrected_in_another_program_is_read_again() {
 }
 
 #[test]
+fn a_new_topic_gets_the_partitions_that_the_imported_file_names() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = file(&dir, "returns.csv", "key,value,partition\n7,bike,11\n");
+    let fixture = Fixture::shop();
+    let mut window = open(&fixture, SIZES[0], true, |state| {
+        state.dialog = Some(Dialog::ImportRecords(Some(path), Some("returns".into())));
+    });
+    wait_for(&mut window, "Line 2: key 7");
+    window.get_by_label("Import").click();
+    window.run();
+    let sent = fixture.commands();
+    assert!(
+        matches!(&sent[..], [Command::CreateTopic { partitions: 12, .. }]),
+        "{sent:?}"
+    );
+}
+
+#[test]
 fn a_new_topic_is_created_before_records_are_written_to_it() {
     let dir = tempfile::tempdir().unwrap();
     let path = file(&dir, "returns.csv", ORDERS);

@@ -1,11 +1,13 @@
 //! Creates what a start file describes and the cluster lacks, dependencies first.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::format::StartFile;
-use super::load::load;
+use super::load::{MissingRecords, load};
 use super::plan::{self, Step};
 use super::report::Report;
+use crate::cluster::transfers::TopicLimits;
 use crate::cluster::way::Way;
 use crate::ids::PartitionIndex;
 use crate::inspect::{
@@ -46,7 +48,10 @@ pub async fn apply(
     if !are_led(&picture) {
         picture = way.until_led(are_led).await?;
     }
-    write_records(way, file, &picture, report).await?;
+    let Some(missing) = missing_records(file, &picture, report) else {
+        return Ok(());
+    };
+    write_records(way, missing, report).await?;
     place_groups(way, file, report).await?;
     start_clients(way, file, report).await
 }
@@ -153,22 +158,52 @@ fn has_leaders(topic: &TopicSnapshot) -> bool {
     plan::is_led(topic) && replicas.all(|r| r.state != ReplicaState::Unknown)
 }
 
-async fn write_records(
-    way: &Way,
-    file: &StartFile,
+/// The records to write; `None` if a topic would refuse one of them.
+fn missing_records<'a>(
+    file: &'a StartFile,
     picture: &ClusterSnapshot,
     report: &mut Report,
-) -> Result<(), Failure> {
-    let lacking = file.topics.iter().flat_map(|topic| {
-        let records = plan::records(topic, picture).into_iter();
-        records.map(|record| (topic.name.as_str(), record))
-    });
-    let lacking: Vec<_> = lacking.collect();
-    if lacking.is_empty() {
-        return Ok(());
+) -> Option<Vec<MissingRecords<'a>>> {
+    let mut missing = Vec::new();
+    for topic in &file.topics {
+        let records = plan::records(topic, picture);
+        let mut limits =
+            TopicLimits::after_changes(picture, &topic.name, &topic.settings, &file.settings);
+        limits.compression = topic.origin.compression;
+        if let Some(rejection) = records.iter().find_map(|record| limits.check(record).err()) {
+            let place = topic.origin.file.as_deref().unwrap_or("the start file");
+            let failure = Failure {
+                name: rejection.name.into(),
+                what: format!("{place}, {}", rejection.wrong),
+                what_to_do: "No record was written".into(),
+            };
+            report.fail(&format!("records of topic {}", topic.name), failure);
+            return None;
+        }
+        if !records.is_empty() {
+            missing.push(MissingRecords {
+                topic: &topic.name,
+                records,
+                limits,
+            });
+        }
     }
-    let driver = way.driver().await?;
-    for (topic, loaded) in load(driver, &lacking).await? {
+    Some(missing)
+}
+
+async fn write_records(
+    way: &Way,
+    mut missing: Vec<MissingRecords<'_>>,
+    report: &mut Report,
+) -> Result<(), Failure> {
+    let mut results = BTreeMap::new();
+    // A producer has one codec.
+    while let Some(compression) = missing.first().map(|topic| topic.limits.compression) {
+        let alike = missing.extract_if(.., |topic| topic.limits.compression == compression);
+        let alike: Vec<_> = alike.collect();
+        results.extend(load(way.driver().await?, compression, &alike).await?);
+    }
+    for (topic, loaded) in results {
         if loaded.written > 0 {
             let s = if loaded.written == 1 { "" } else { "s" };
             report.say(format!("{} record{s} written to {topic}", loaded.written));

@@ -204,13 +204,17 @@ impl RawProducer {
 }
 
 impl RawConsumer {
+    /// How many consumers it stands for, and where the text says so.
+    pub(super) fn members(&self) -> (u32, Range<usize>) {
+        match &self.members {
+            Some(members) => (*members.get_ref(), members.span()),
+            None => (1, self.span()),
+        }
+    }
+
     pub(super) fn checked(mut self) -> Result<StartConsumers, Wrong> {
-        let members = self
-            .members
-            .as_ref()
-            .map_or(1, |members| *members.get_ref());
+        let (members, at) = self.members();
         if members == 0 {
-            let at = self.members.map_or(0..0, |members| members.span());
             return Err(wrong(at, "0 members: leave the consumer out"));
         }
         let (rate, isolation) = (self.rate, self.isolation_level);

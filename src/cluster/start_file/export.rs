@@ -5,14 +5,14 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use super::clients::StartProducer;
-use super::format::{At, StartConsumers, StartFile, StartGroup, StartTopic};
+use super::format::{At, RecordsOrigin, StartConsumers, StartFile, StartGroup, StartTopic};
 use super::plan;
-use super::records::RecordLine;
 use super::unload::{Unloaded, spans, unload};
 use crate::broker::without_effect;
 use crate::cluster::listeners::SETTINGS;
 use crate::cluster::way::Way;
-use crate::inspect::{ClusterSnapshot, Done, Failure, GroupSnapshot, TopicSnapshot};
+use crate::formats::{FileRecord, RecordWriter};
+use crate::inspect::{ClusterSnapshot, Done, Failure, FileFormat, GroupSnapshot, TopicSnapshot};
 use crate::system::NewFile;
 
 /// What to write, and where.
@@ -52,7 +52,7 @@ pub async fn export(way: &Way, order: Order) -> Result<Done, Failure> {
         });
     };
     let mut records: BTreeMap<String, String> = BTreeMap::new();
-    let mut files: Vec<(PathBuf, String)> = Vec::new();
+    let mut files: Vec<(PathBuf, Vec<u8>)> = Vec::new();
     for topic in topics {
         let lines = lines(topic, &unloaded);
         if !lines.is_empty() {
@@ -63,7 +63,7 @@ pub async fn export(way: &Way, order: Order) -> Result<Done, Failure> {
         }
     }
     // The file that names the others is written last: once it is there, the others are.
-    files.push((path.clone(), file.text(&records)));
+    files.push((path.clone(), file.text(&records).into_bytes()));
     write(&files, order.replace)?;
     let count: usize = unloaded.values().map(Vec::len).sum();
     let counted = |number: usize, one: &str| match number {
@@ -87,13 +87,15 @@ fn is_exported(topic: &TopicSnapshot, picture: &ClusterSnapshot) -> bool {
     !topic.internal && !picture.deleting.iter().any(|(name, _)| *name == topic.name)
 }
 
-fn lines(topic: &TopicSnapshot, unloaded: &Unloaded) -> String {
+fn lines(topic: &TopicSnapshot, unloaded: &Unloaded) -> Vec<u8> {
     let of_topic = unloaded.iter().filter(|((name, _), _)| *name == topic.name);
     let records = of_topic.flat_map(|(_, records)| records);
-    records.map(|(_, record)| record.json() + "\n").collect()
+    let (mut writer, mut lines) = (RecordWriter::new(FileFormat::JsonLines, ','), Vec::new());
+    records.for_each(|(offset, record)| writer.write(record, *offset, &mut lines));
+    lines
 }
 
-fn write(files: &[(PathBuf, String)], replace: bool) -> Result<(), Failure> {
+fn write(files: &[(PathBuf, Vec<u8>)], replace: bool) -> Result<(), Failure> {
     let taken = files.iter().find(|(path, _)| !replace && path.exists());
     if let Some((path, _)) = taken {
         return Err(not_written(
@@ -104,7 +106,7 @@ fn write(files: &[(PathBuf, String)], replace: bool) -> Result<(), Failure> {
     }
     for (path, text) in files {
         let written = NewFile::create(path, replace).and_then(|mut file| {
-            file.write_all(text.as_bytes())?;
+            file.write_all(text)?;
             file.finish()
         });
         written.map_err(|error| not_written(path, &error.to_string(), "Choose another place"))?;
@@ -135,6 +137,7 @@ fn describe(picture: &ClusterSnapshot, unloaded: &Unloaded) -> StartFile {
         groups: groups.filter(|group| !group.at.is_empty()).collect(),
         producers: producers(picture),
         consumers: consumers(picture),
+        notes: Vec::new(),
     }
 }
 
@@ -165,6 +168,7 @@ fn described_topic(topic: &TopicSnapshot) -> StartTopic {
         replication_factor: topic.replication_factor,
         settings: set.map(|c| (c.name.to_owned(), c.value.clone())).collect(),
         records: Vec::new(),
+        origin: RecordsOrigin::default(),
     }
 }
 
@@ -182,7 +186,7 @@ fn described_group(
         let position = |partition: &crate::inspect::PartitionSnapshot| {
             let committed = group.offset(&topic.name, partition.index)?.committed;
             let records = unloaded.get(&(topic.name.clone(), partition.index));
-            let before = |records: &Vec<(_, RecordLine)>| {
+            let before = |records: &Vec<(_, FileRecord)>| {
                 records.partition_point(|(offset, _)| *offset < committed)
             };
             let read_all = committed >= partition.high_watermark;

@@ -5,18 +5,23 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use serde::de::{Deserializer, SeqAccess, Visitor};
 use serde::{Deserialize, de};
 use toml::Spanned;
+use toml::de::{DeTable, DeValue};
 
 use super::clients::{RawConsumer, RawProducer, StartProducer};
-use super::records::{self, RECORDS, RECORDS_BYTES, RecordLine};
+use super::records::{self, RecordsLoader};
 use super::values::Setting;
 use super::{ENTRIES, in_words};
 use crate::cluster::MAX_BROKERS;
-use crate::inspect::{ConsumerPlan, Isolation};
+use crate::formats::FileRecord;
+use crate::inspect::{CONSUMERS_RUNNING, Compression, ConsumerPlan, Isolation};
+
+/// Partitions that the brokers allow a topic.
+const MAX_PARTITIONS: i32 = 10_000;
 
 /// A cluster as a start file describes it.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -29,6 +34,8 @@ pub struct StartFile {
     pub groups: Vec<StartGroup>,
     pub producers: Vec<StartProducer>,
     pub consumers: Vec<StartConsumers>,
+    /// What the user should know about how its files of records were read, as sentences.
+    pub notes: Vec<String>,
 }
 
 /// A topic of a start file.
@@ -41,7 +48,16 @@ pub struct StartTopic {
     /// Topic configurations by Kafka's names.
     pub settings: BTreeMap<String, String>,
     /// Each with its partition, in the order of writing.
-    pub records: Vec<RecordLine>,
+    pub records: Vec<FileRecord>,
+    pub origin: RecordsOrigin,
+}
+
+/// Where the records of a topic come from, and how they are sent.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct RecordsOrigin {
+    /// The file that their lines count in; `None` is the start file.
+    pub file: Option<String>,
+    pub compression: Compression,
 }
 
 /// Where a group begins, by topic.
@@ -100,7 +116,9 @@ struct RawTopic {
     #[serde(default)]
     settings: BTreeMap<String, Setting>,
     #[serde(default)]
-    records: Option<Spanned<RawRecords>>,
+    /// Always taken out beforehand; it is here to be among the keys that an error lists.
+    #[serde(rename = "records")]
+    _records: Option<de::IgnoredAny>,
 }
 
 #[derive(Deserialize)]
@@ -111,31 +129,54 @@ struct RawGroup {
     at: BTreeMap<String, At>,
 }
 
-enum RawRecords {
-    File(PathBuf),
-    Lines(Vec<RecordLine>),
-}
-
 /// Reads a start file's text. Records files are found from `dir`; without one there may be none.
 ///
 /// # Errors
 /// The first thing that is wrong, with its line.
 pub(super) fn parse(text: &str, dir: Option<&Path>) -> Result<StartFile, String> {
     let line = |at: usize| 1 + text.bytes().take(at).filter(|byte| *byte == b'\n').count();
-    let raw: Raw = toml::from_str(text).map_err(|error| {
-        let at = error.span().map_or(text.len(), |span| span.start);
-        format!("line {}: {}", line(at), in_words(error.message()))
-    })?;
-    let checked = raw.checked(dir);
+    let checked = read(text, dir);
     checked.map_err(|wrong| format!("line {}: {}", line(wrong.at.start), wrong.why))
 }
 
+fn read(text: &str, dir: Option<&Path>) -> Result<StartFile, Wrong> {
+    let wrong = |error| toml_error(&error, text.len()..text.len());
+    let mut document = DeTable::parse(text).map_err(wrong)?;
+    let records = take_records(document.get_mut());
+    let raw = Raw::deserialize(toml::Deserializer::from(document)).map_err(wrong)?;
+    raw.checked(records, RecordsLoader::new(text, dir))
+}
+
+/// Takes the `records` out of each topic, as they are written: serde would round their numbers.
+fn take_records<'a>(document: &mut DeTable<'a>) -> Vec<Option<Spanned<DeValue<'a>>>> {
+    let Some(DeValue::Array(topics)) = document.get_mut("topic").map(Spanned::get_mut) else {
+        return Vec::new();
+    };
+    let take = |topic: &mut Spanned<DeValue<'a>>| match topic.get_mut() {
+        DeValue::Table(topic) => topic.remove("records"),
+        _ => None,
+    };
+    topics.iter_mut().map(take).collect()
+}
+
+/// An error of the TOML reader, at its own place or else at this one.
+pub(super) fn toml_error(error: &toml::de::Error, at: Range<usize>) -> Wrong {
+    Wrong {
+        at: error.span().unwrap_or(at),
+        why: in_words(error.message()),
+    }
+}
+
 impl Raw {
-    fn checked(self, dir: Option<&Path>) -> Result<StartFile, Wrong> {
+    fn checked(
+        self,
+        records: Vec<Option<Spanned<DeValue<'_>>>>,
+        mut loader: RecordsLoader<'_>,
+    ) -> Result<StartFile, Wrong> {
+        self.check_counts()?;
         let brokers = self.brokers.map(checked_brokers).transpose()?;
-        let mut room = RECORDS_BYTES;
-        let topics = self.topic.into_iter();
-        let topics = topics.map(|topic| topic.checked(dir, &mut room));
+        let topics = self.topic.into_iter().zip(records);
+        let topics = topics.map(|(topic, records)| topic.checked(records, &mut loader));
         let topics: Vec<_> = topics.collect::<Result<_, Wrong>>()?;
         let producers = self.producer.into_iter().map(RawProducer::checked);
         let producers: Vec<_> = producers.collect::<Result<_, Wrong>>()?;
@@ -149,16 +190,39 @@ impl Raw {
                 },
             )
         });
-        let file = StartFile {
+        Ok(StartFile {
             brokers,
             settings: texts(self.settings),
             topics: once_each("topic", topics.into_iter(), |topic| &topic.name)?,
             groups: once_each("group", groups, |group| &group.name)?,
             producers: once_each("producer", producers.into_iter(), |one| &one.plan.name)?,
             consumers: consumers.collect::<Result<_, Wrong>>()?,
-        };
-        file.check_sizes().map_err(|why| Wrong { at: 0..0, why })?;
-        Ok(file)
+            notes: loader.notes,
+        })
+    }
+
+    /// Runs before anything is read or allocated for what the file counts.
+    fn check_counts(&self) -> Result<(), Wrong> {
+        let counts = [
+            ("topics", self.topic.len()),
+            ("groups", self.group.len()),
+            ("producers", self.producer.len()),
+        ];
+        if let Some((kind, count)) = counts.iter().find(|(_, count)| *count > ENTRIES) {
+            let why = format!("{count} {kind}: a start file has at most {ENTRIES}");
+            return Err(Wrong { at: 0..0, why });
+        }
+        let mut consumers = 0;
+        for (members, at) in self.consumer.iter().map(RawConsumer::members) {
+            consumers += u64::from(members);
+            if consumers > CONSUMERS_RUNNING as u64 {
+                let why = format!(
+                    "{consumers} consumers: klar runs at most {CONSUMERS_RUNNING}, all members counted"
+                );
+                return Err(Wrong { at, why });
+            }
+        }
+        Ok(())
     }
 }
 
@@ -198,36 +262,12 @@ fn once_each<T>(
     Ok(all)
 }
 
-impl StartFile {
-    fn check_sizes(&self) -> Result<(), String> {
-        let counts = [
-            ("topics", self.topics.len()),
-            ("groups", self.groups.len()),
-            ("producers", self.producers.len()),
-            ("consumers", self.consumers.len()),
-        ];
-        if let Some((kind, count)) = counts.iter().find(|(_, count)| *count > ENTRIES) {
-            return Err(format!(
-                "{count} {kind}: a start file has at most {ENTRIES}"
-            ));
-        }
-        let records: usize = self.topics.iter().map(|topic| topic.records.len()).sum();
-        if records > RECORDS {
-            Err(format!(
-                "{records} records: a start file has at most {RECORDS}"
-            ))
-        } else {
-            Ok(())
-        }
-    }
-}
-
 impl RawTopic {
     /// The topic, and where in the text it stands.
     fn checked(
         self,
-        dir: Option<&Path>,
-        room: &mut u64,
+        records: Option<Spanned<DeValue<'_>>>,
+        loader: &mut RecordsLoader<'_>,
     ) -> Result<(Range<usize>, StartTopic), Wrong> {
         let at = self.name.span();
         let name = self.name.into_inner();
@@ -237,18 +277,17 @@ impl RawTopic {
             let why = format!("topic {name} needs at least one partition and one replica");
             return Err(Wrong { at, why });
         }
-        let records = match self.records {
-            None => Vec::new(),
-            Some(records) => {
-                let at = records.span();
-                let read = records
-                    .into_inner()
-                    .read(dir, room)
-                    .and_then(|mut records| {
-                        records::place(&mut records, partitions)?;
-                        Ok(records)
-                    });
-                read.map_err(|why| Wrong { at, why })?
+        if partitions > MAX_PARTITIONS {
+            let why = format!("{partitions} partitions: a topic has at most {MAX_PARTITIONS}");
+            return Err(Wrong { at, why });
+        }
+        let (records, origin) = match records {
+            None => Default::default(),
+            Some(written) => {
+                let at = written.span();
+                let (mut records, origin) = loader.read(written)?;
+                records::place(&mut records, partitions).map_err(|why| Wrong { at, why })?;
+                (records, origin)
             }
         };
         let topic = StartTopic {
@@ -257,46 +296,9 @@ impl RawTopic {
             replication_factor,
             settings: texts(self.settings),
             records,
+            origin,
         };
         Ok((at, topic))
-    }
-}
-
-impl RawRecords {
-    fn read(self, dir: Option<&Path>, room: &mut u64) -> Result<Vec<RecordLine>, String> {
-        match (self, dir) {
-            (RawRecords::Lines(lines), _) => Ok(lines),
-            (RawRecords::File(path), Some(dir)) => records::read(&dir.join(path), room),
-            (RawRecords::File(path), None) => {
-                let path = path.display();
-                Err(format!(
-                    "{path} is beside no file: write the records inline"
-                ))
-            }
-        }
-    }
-}
-
-impl<'de> Deserialize<'de> for RawRecords {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<RawRecords, D::Error> {
-        struct Either;
-        impl<'de> Visitor<'de> for Either {
-            type Value = RawRecords;
-            fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-                f.write_str("the name of a file with records, or a list of records")
-            }
-            fn visit_str<E>(self, path: &str) -> Result<RawRecords, E> {
-                Ok(RawRecords::File(path.into()))
-            }
-            fn visit_seq<A: SeqAccess<'de>>(self, mut lines: A) -> Result<RawRecords, A::Error> {
-                let mut all = Vec::new();
-                while let Some(line) = lines.next_element()? {
-                    all.push(line);
-                }
-                Ok(RawRecords::Lines(all))
-            }
-        }
-        deserializer.deserialize_any(Either)
     }
 }
 

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use super::CLIENT_ID;
-use super::records::RecordLine;
 use crate::client::{CallError, Producer, ProducerConfig, ProducerRecord, SendError};
+use crate::cluster::transfers::{MAX_RECORD_BYTES, TopicLimits};
 use crate::cluster::way::{Driver, Turn};
-use crate::inspect::{Acks, Failure, ProducerSettings};
+use crate::formats::FileRecord;
+use crate::inspect::{Acks, Compression, Failure, ProducerSettings};
 
 /// A batch this large is sent without waiting, bytes.
 const BATCH_BYTES: usize = 256 * 1024;
@@ -18,23 +19,41 @@ pub struct Loaded {
     pub failed: Option<Failure>,
 }
 
+/// The records that a topic lacks, and what the topic demands of them.
+pub struct MissingRecords<'a> {
+    pub topic: &'a str,
+    pub records: Vec<&'a FileRecord>,
+    pub limits: TopicLimits,
+}
+
 /// Writes records, each to its partition, and returns the results by topic.
 pub async fn load(
     driver: Driver,
-    records: &[(&str, &RecordLine)],
+    compression: Compression,
+    topics: &[MissingRecords<'_>],
 ) -> Result<BTreeMap<String, Loaded>, Failure> {
     let settings = ProducerSettings {
         acks: Acks::All,
         idempotence: true,
+        compression,
         ..ProducerSettings::default()
     };
     let config = ProducerConfig::new(driver.links(CLIENT_ID), &settings);
     let config = config.map_err(|error| error.to_failure())?;
     let mut producer = Producer::new(ProducerConfig {
-        batch_bytes: BATCH_BYTES,
+        batch_bytes: topics
+            .iter()
+            .fold(BATCH_BYTES, |bytes, topic| topic.limits.batch_bytes(bytes)),
+        max_request_bytes: MAX_RECORD_BYTES,
         ..config
     });
-    let mut left = records.iter().peekable();
+    let records = topics.iter().flat_map(|missing| {
+        missing
+            .records
+            .iter()
+            .map(|record| (missing.topic, *record))
+    });
+    let mut left = records.peekable();
     let mut loaded: BTreeMap<String, Loaded> = BTreeMap::new();
     let turn = |producer: &mut Producer, now| {
         let mut busy = false;
@@ -78,7 +97,7 @@ impl Loaded {
     }
 }
 
-fn producer_record(topic: &str, record: &RecordLine) -> ProducerRecord {
+fn producer_record(topic: &str, record: &FileRecord) -> ProducerRecord {
     ProducerRecord {
         topic: topic.to_owned(),
         partition: record.partition,

@@ -36,7 +36,7 @@ use crate::system::open_regular;
 
 /// Bytes a start file may have, without the records in other files.
 const FILE_BYTES: u64 = 1024 * 1024;
-/// Topics a start file may have; as many groups, producers and consumers.
+/// Topics a start file may have; as many groups and producers.
 const ENTRIES: usize = 1_000;
 
 /// What brokers know klar by while it reads and writes a start file's records.
@@ -265,7 +265,8 @@ async fn apply(way: &Way, from: StartFrom) -> ErrandEnd {
             ..Done::default()
         })
     } else {
-        report.conclude(&format!("The cluster has what {name} describes"))
+        let done = report.conclude(&format!("The cluster has what {name} describes"));
+        done.map(|done| with_notes(done, &file))
     };
     ErrandEnd {
         made: Made {
@@ -303,7 +304,8 @@ async fn reset(way: &Way, from: StartFrom) -> ErrandEnd {
             ..Done::default()
         })
     } else {
-        report.conclude(&format!("Back to {name} after {took_ms} ms"))
+        let done = report.conclude(&format!("Back to {name} after {took_ms} ms"));
+        done.map(|done| with_notes(done, &file))
     };
     ErrandEnd {
         made: Made {
@@ -314,6 +316,13 @@ async fn reset(way: &Way, from: StartFrom) -> ErrandEnd {
         cleared: is_cleared,
         ..ErrandEnd::of(result)
     }
+}
+
+fn with_notes(mut done: Done, file: &StartFile) -> Done {
+    for note in &file.notes {
+        done.sentence += &format!(" {note}");
+    }
+    done
 }
 
 async fn remove(way: &Way, made: Made) -> ErrandEnd {

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 
 use super::clients::StartProducer;
 use super::format::{At, StartConsumers, StartFile, StartGroup, StartTopic};
-use super::records::RecordLine;
 use crate::cluster::listeners::SETTINGS;
+use crate::formats::FileRecord;
 use crate::ids::{Offset, PartitionIndex};
 use crate::inspect::{
     BrokerSnapshot, BrokerState, ClusterSnapshot, Command, ConsumerPlan, ConsumerReads, Failure,
@@ -188,7 +188,7 @@ fn lacking_configs(wanted: &StartTopic, there: &TopicSnapshot) -> Vec<(String, O
 
 /// Records that a topic lacks: those after the end of each partition's log. A topic with another number of partitions
 /// than the file says gets none.
-pub fn records<'a>(wanted: &'a StartTopic, picture: &ClusterSnapshot) -> Vec<&'a RecordLine> {
+pub fn records<'a>(wanted: &'a StartTopic, picture: &ClusterSnapshot) -> Vec<&'a FileRecord> {
     let there = picture
         .topic(&wanted.name)
         .map(|topic| topic.partitions.as_slice());

@@ -481,6 +481,7 @@ fn file() -> impl Strategy<Value = StartFile> {
                             replication_factor,
                             settings,
                             records: Vec::new(),
+                            origin: Default::default(),
                         },
                     )
                     .collect(),
@@ -489,6 +490,7 @@ fn file() -> impl Strategy<Value = StartFile> {
                     .map(|(name, at)| StartGroup { name, at })
                     .collect(),
                 producers,
+                notes: Vec::new(),
                 consumers: consumers
                     .into_iter()
                     .map(|(reads, rate, members, isolation)| StartConsumers {

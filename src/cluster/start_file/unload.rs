@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use super::CLIENT_ID;
 use super::plan::is_led;
-use super::records::{RECORDS_BYTES, RecordLine};
+use super::records::RECORDS_BYTES;
 use crate::client::{Consumer, ConsumerConfig, ConsumerEvent, Fetched, Start};
 use crate::cluster::way::{Driver, Turn, Way};
+use crate::formats::FileRecord;
 use crate::ids::Offset;
 use crate::inspect::{ClusterSnapshot, Failure, Place, TopicSnapshot};
 use crate::wire::records::{MAX_DECOMPRESSED_BYTES, Record};
@@ -19,7 +20,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 pub type Span = (Offset, Offset);
 
 /// The records of each partition with their offsets.
-pub type Unloaded = BTreeMap<Place, Vec<(Offset, RecordLine)>>;
+pub type Unloaded = BTreeMap<Place, Vec<(Offset, FileRecord)>>;
 
 /// Which offsets to read for at most `most` records of a topic: the newest ones, in proportion to the partitions'
 /// lengths.
@@ -117,7 +118,7 @@ fn keep(
     fetched: &Fetched,
     end: Offset,
     room: &mut u64,
-    into: &mut Vec<(Offset, RecordLine)>,
+    into: &mut Vec<(Offset, FileRecord)>,
 ) -> Result<(), Failure> {
     let mut bytes = 0;
     let visited = fetched.visit(MAX_DECOMPRESSED_BYTES, |record| {
@@ -146,13 +147,14 @@ fn keep(
     Ok(())
 }
 
-fn line(fetched: &Fetched, record: &Record<'_>) -> RecordLine {
+fn line(fetched: &Fetched, record: &Record<'_>) -> FileRecord {
     let owned = record.to_owned();
-    RecordLine {
+    FileRecord {
         key: owned.key,
         value: owned.value,
         headers: owned.headers,
         partition: Some(fetched.partition),
         timestamp_ms: Some(owned.timestamp_ms),
+        line: 0,
     }
 }

@@ -3,19 +3,20 @@
 use std::fmt;
 use std::marker::PhantomData;
 
-use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
+use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Unexpected, Visitor};
+use toml::de::DeValue;
 
 /// How the TOML reader hands a date over: as a table with this key.
 const TOML_DATE: &str = "$__toml_private_datetime";
 
-/// Text, a number or a flag, as text: `"min.insync.replicas" = 2`.
+/// Text, a number, a date or a flag, as text: `"min.insync.replicas" = 2`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Setting(pub String);
 
 impl<'de> Deserialize<'de> for Setting {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Setting, D::Error> {
         struct Text;
-        impl Visitor<'_> for Text {
+        impl<'de> Visitor<'de> for Text {
             type Value = Setting;
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("text, a number, true or false")
@@ -35,87 +36,71 @@ impl<'de> Deserialize<'de> for Setting {
             fn visit_str<E>(self, text: &str) -> Result<Setting, E> {
                 Ok(Setting(text.to_owned()))
             }
+            fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Setting, A::Error> {
+                match entries.next_key::<String>()? {
+                    Some(key) if key == TOML_DATE => entries.next_value().map(Setting),
+                    _ => Err(A::Error::invalid_type(Unexpected::Map, &self)),
+                }
+            }
         }
         deserializer.deserialize_any(Text)
     }
 }
 
-/// A key or a value: text as it is, anything else as the JSON it is.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Payload(pub Vec<u8>);
+/// A name, or a list of names.
+#[derive(serde::Deserialize)]
+#[serde(untagged, expecting = "write the name of a column, or a list of names")]
+pub enum OneOrMany {
+    One(String),
+    Many(Vec<String>),
+}
 
-impl<'de> Deserialize<'de> for Payload {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Payload, D::Error> {
-        let Json(json) = Json::deserialize(deserializer)?;
-        if !json.starts_with('"') {
-            return Ok(Payload(json.into_bytes()));
+impl OneOrMany {
+    pub fn as_slice(&self) -> &[String] {
+        match self {
+            OneOrMany::One(name) => std::slice::from_ref(name),
+            OneOrMany::Many(names) => names,
         }
-        let text: String = serde_json::from_str(&json).map_err(D::Error::custom)?;
-        Ok(Payload(text.into_bytes()))
     }
 }
 
-/// A value as JSON writes it, the keys of its objects in their order.
-struct Json(String);
-
-impl<'de> Deserialize<'de> for Json {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Json, D::Error> {
-        deserializer.deserialize_any(JsonText).map(Json)
-    }
-}
-
-struct JsonText;
-
-impl<'de> Visitor<'de> for JsonText {
-    type Value = String;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a value")
-    }
-
-    fn visit_bool<E>(self, flag: bool) -> Result<String, E> {
-        Ok(flag.to_string())
-    }
-
-    fn visit_i64<E>(self, number: i64) -> Result<String, E> {
-        Ok(number.to_string())
-    }
-
-    fn visit_u64<E>(self, number: u64) -> Result<String, E> {
-        Ok(number.to_string())
-    }
-
-    fn visit_f64<E: Error>(self, number: f64) -> Result<String, E> {
-        serde_json::to_string(&number).map_err(E::custom)
-    }
-
-    fn visit_str<E: Error>(self, text: &str) -> Result<String, E> {
-        serde_json::to_string(text).map_err(E::custom)
-    }
-
-    fn visit_unit<E>(self) -> Result<String, E> {
-        Ok("null".to_owned())
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<String, A::Error> {
-        let mut all = Vec::new();
-        while let Some(Json(element)) = elements.next_element()? {
-            all.push(element);
+/// A TOML value as JSON. Keys keep their order and numbers their digits; a date becomes text.
+pub fn json_of(value: &DeValue<'_>) -> Result<String, String> {
+    let quoted = |text: &str| serde_json::Value::from(text).to_string();
+    let no_json = |number: &dyn fmt::Display| {
+        format!("{number} is not a number that JSON has: write it in quotes")
+    };
+    Ok(match value {
+        DeValue::String(text) => quoted(text),
+        DeValue::Boolean(flag) => flag.to_string(),
+        DeValue::Datetime(date) => quoted(&date.to_string()),
+        DeValue::Integer(number) if number.radix() == 10 => {
+            number.as_str().trim_start_matches('+').to_owned()
         }
-        Ok(format!("[{}]", all.join(",")))
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<String, A::Error> {
-        let mut all = Vec::new();
-        while let Some((key, Json(value))) = entries.next_entry::<String, Json>()? {
-            if key == TOML_DATE {
-                return Ok(value);
+        DeValue::Integer(number) => {
+            let parsed = u128::from_str_radix(number.as_str(), number.radix());
+            parsed.map_err(|_| no_json(number))?.to_string()
+        }
+        DeValue::Float(number) if number.as_str().ends_with(['f', 'n']) => {
+            return Err(no_json(number));
+        }
+        DeValue::Float(number) => number.as_str().trim_start_matches('+').to_owned(),
+        DeValue::Array(elements) => {
+            let elements = elements.iter().map(|element| json_of(element.get_ref()));
+            format!("[{}]", elements.collect::<Result<Vec<_>, _>>()?.join(","))
+        }
+        DeValue::Table(entries) => {
+            let mut members = Vec::new();
+            for (key, value) in entries {
+                members.push(format!(
+                    "{}:{}",
+                    quoted(key.get_ref()),
+                    json_of(value.get_ref())?
+                ));
             }
-            let key = serde_json::to_string(&key).map_err(A::Error::custom)?;
-            all.push(format!("{key}:{value}"));
+            format!("{{{}}}", members.join(","))
         }
-        Ok(format!("{{{}}}", all.join(",")))
-    }
+    })
 }
 
 /// Names and values in their order: `{ a = "1" }`, or `[["a", "1"], ["a", "2"]]` where a name comes twice.
@@ -160,16 +145,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_no_text_becomes_its_json() {
+    fn toml_becomes_json_with_the_same_digits() {
+        let json = |written| json_of(DeValue::parse(written).unwrap().get_ref());
         for (written, expected) in [
-            (r#""plain \"text\"""#, r#"plain "text""#),
-            ("17", "17"),
-            ("2.5", "2.5"),
-            ("true", "true"),
-            (r#"{"z":1,"a":[null,"x"]}"#, r#"{"z":1,"a":[null,"x"]}"#),
+            (r#"'plain "text"'"#, r#""plain \"text\"""#),
+            ("[1.10, +1_000, 0xff, -2E+3]", "[1.10,1000,255,-2E+3]"),
+            ("12345678901234567890123", "12345678901234567890123"),
+            (
+                "{ z = true, a = 2026-01-31 }",
+                r#"{"z":true,"a":"2026-01-31"}"#,
+            ),
         ] {
-            let Payload(bytes) = serde_json::from_str(written).unwrap();
-            assert_eq!(String::from_utf8(bytes).unwrap(), expected);
+            assert_eq!(json(written).unwrap(), expected);
+        }
+        for written in ["nan", "-inf"] {
+            assert!(json(written).unwrap_err().contains("in quotes"));
         }
     }
 

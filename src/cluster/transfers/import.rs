@@ -1,39 +1,35 @@
 //! Writes the records of a file to a topic, with klar's own producer.
 //!
 //! The records of a partition keep the order they have in the file. With acks from all replicas each is written once
-//! (idempotence). A short file is read completely before anything is written. In a longer one, the records before an
-//! invalid record are written, and the outcome says how to continue after it. In a transaction, either the whole file is
-//! committed or nothing.
+//! (idempotence). The whole file is checked before anything is written. If a broker refuses a record all the same, the
+//! outcome says how to continue. In a transaction, either the whole file is committed or nothing.
 
+mod check;
 mod whole;
 
-use std::fs::File;
-use std::io::{self, Read as _, Seek as _};
+use std::io;
 use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc;
 
+pub use self::check::{FileCheck, left_out};
 pub use self::whole::InTransaction;
 
 use self::whole::WholeEnd;
-use super::pieces::{self, End, Piece};
+use super::limits::{MAX_RECORD_BYTES, Rejection, TopicLimits};
+use super::pieces::{End, OpenFile, Piece};
 use super::tally::{Refused, Tally};
 use super::{Cancelled, Meter, cancelled_failure, name_of};
 use crate::client::{CallError, Producer, ProducerConfig, ProducerRecord};
 use crate::cluster::link::{Progress, TransferEnd};
 use crate::cluster::way::{Driver, Way};
-use crate::formats::{FileRecord, SAMPLE_BYTES, Wrong, sample};
+use crate::formats::{FileRecord, Wrong, sample};
 use crate::ids::{PartitionIndex, Time};
 use crate::inspect::amounts::{count, counted};
-use crate::inspect::{Acks, Done, Failure, FileReading, ImportPlan, PartitionBy, ProducerSettings};
-use crate::system::open_regular;
+use crate::inspect::{Acks, Command, Done, Failure, ImportPlan, ProducerSettings};
 
-/// Files up to this size are read whole before anything is written, bytes.
-const CHECKED_BYTES: u64 = 64 * 1024 * 1024;
 /// A batch this large is sent without waiting, bytes.
 const BATCH_BYTES: usize = 512 * 1024;
-/// The longest record that is sent, bytes. Brokers usually take less.
-const REQUEST_BYTES: usize = 16 * 1024 * 1024;
 /// Records that wait to be acknowledged take at most this, bytes.
 const BUFFER_BYTES: usize = 32 * 1024 * 1024;
 /// How long a cancelled import goes on with the records that its producer has.
@@ -50,20 +46,21 @@ pub async fn import(
     mut cancelled: Cancelled,
 ) -> TransferEnd {
     let opened = async {
-        let (file, reading) = open(plan)?;
-        let of = file.metadata().map_err(|error| unreadable(plan, &error))?;
-        let of = of.len();
+        let (plan, of) = detect(plan)?;
         meter.is_at(Progress {
             of,
             ..Progress::default()
         });
-        if of <= CHECKED_BYTES && !plan.skip_wrong {
-            check(plan, &reading).await?;
+        let snapshot = way.picture().await?;
+        let limits = TopicLimits::of(&snapshot, &plan.topic);
+        let checked = check(&plan, &limits, of, meter).await?;
+        let highest = checked.highest_partition;
+        if let Some(partitions) = highest.and_then(|highest| limits.partitions_to_create(highest)) {
+            create_topic(way, &plan.topic, partitions).await?;
         }
-        let pieces = pieces::read(file, &reading, plan.skip_wrong);
-        let pieces = pieces.map_err(|error| unreadable(plan, &error))?;
+        let pieces = spawn_reader(&plan, &limits)?;
         let driver = way.driver().await?.in_cluster_time();
-        let import = Import::new(plan, transaction, &driver, of)?;
+        let import = Import::new(plan, &limits, transaction, &driver, of)?;
         Ok::<_, Failure>((import, driver, pieces))
     };
     let opened = tokio::select! {
@@ -89,54 +86,73 @@ pub async fn import(
     }
 }
 
-/// Opens the file and finds out how it is to be read.
-fn open(plan: &ImportPlan) -> Result<(File, FileReading), Failure> {
-    let begin = || {
-        let mut file = open_regular(&plan.file)?;
-        let mut beginning = Vec::new();
-        let bytes = SAMPLE_BYTES as u64;
-        (&mut file).take(bytes).read_to_end(&mut beginning)?;
-        let is_whole = file.metadata()?.len() <= bytes;
-        file.rewind()?;
-        Ok((file, beginning, is_whole))
-    };
-    let (file, beginning, is_whole) = begin().map_err(|error| unreadable(plan, &error))?;
-    let sample = sample(&name_of(&plan.file), &beginning, is_whole, &plan.reading);
-    let sample = sample.map_err(|wrong| nothing_written(wrong_failure(plan, &wrong), &wrong))?;
-    match sample.wrong {
-        Some(wrong) if !plan.skip_wrong => {
-            Err(nothing_written(wrong_failure(plan, &wrong), &wrong))
-        }
-        _ => Ok((file, sample.reading)),
-    }
+/// The plan with everything that the beginning of the file shows about how to read it, and the size of the file.
+fn detect(plan: &ImportPlan) -> Result<(ImportPlan, u64), Failure> {
+    let file = OpenFile::open(&plan.file).map_err(|error| unreadable(plan, &error))?;
+    let sample = sample(
+        &name_of(&plan.file),
+        &file.beginning,
+        file.is_whole,
+        &plan.reading,
+    );
+    let reading = sample
+        .map_err(|wrong| nothing_written(plan, &wrong.into()))?
+        .reading;
+    Ok((
+        ImportPlan {
+            reading,
+            ..plan.clone()
+        },
+        file.bytes,
+    ))
 }
 
-/// Reads the whole file without keeping anything of it.
-async fn check(plan: &ImportPlan, reading: &FileReading) -> Result<(), Failure> {
-    let again = open_regular(&plan.file);
-    let pieces = again.and_then(|file| pieces::read(file, reading, false));
-    let mut pieces = pieces.map_err(|error| unreadable(plan, &error))?;
-    while let Some(piece) = pieces.recv().await {
-        match piece.end {
-            Some(End::Wrong(wrong)) => {
-                return Err(nothing_written(wrong_failure(plan, &wrong), &wrong));
-            }
-            Some(End::Unreadable(error)) => return Err(unreadable(plan, &error)),
-            Some(End::Whole(_)) | None => {}
-        }
+fn spawn_reader(plan: &ImportPlan, limits: &TopicLimits) -> Result<mpsc::Receiver<Piece>, Failure> {
+    let pieces = check::pieces_of(plan, limits)?.spawn();
+    pieces.map_err(|error| unreadable(plan, &error))
+}
+
+/// Checks the whole file, which is the first half of an import's progress.
+async fn check(
+    plan: &ImportPlan,
+    limits: &TopicLimits,
+    of: u64,
+    meter: &mut Meter<'_>,
+) -> Result<FileCheck, Failure> {
+    let (mut pieces, mut check) = (spawn_reader(plan, limits)?, FileCheck::default());
+    while !check.is_complete() {
+        let piece = pieces.recv().await.ok_or_else(|| reader_gone(plan))?;
+        check.take(plan, piece)?;
+        meter.is_at(Progress {
+            records: 0,
+            done: check.read.min(of) / 2,
+            of,
+        });
     }
-    Ok(())
+    Ok(check)
+}
+
+async fn create_topic(way: &Way, name: &str, partitions: i32) -> Result<(), Failure> {
+    let create = Command::CreateTopic {
+        name: name.to_owned(),
+        partitions,
+        replication_factor: -1,
+        configs: Vec::new(),
+    };
+    match way.run(create).await {
+        // Somebody else was faster. Each record's partition is checked again when it is sent.
+        Err(failure) if !failure.name.starts_with("TOPIC_ALREADY_EXISTS") => Err(failure),
+        _ => Ok(()),
+    }
 }
 
 /// An import under way.
-struct Import<'a> {
-    plan: &'a ImportPlan,
+struct Import {
+    plan: ImportPlan,
     producer: Producer,
     tally: Tally,
     /// Records read and not handed over yet.
     waiting: std::vec::IntoIter<FileRecord>,
-    /// How many are still to be left out.
-    skip: u64,
     read: u64,
     of: u64,
     wrong: u64,
@@ -158,13 +174,14 @@ enum Over {
     Failed(Failure),
 }
 
-impl<'a> Import<'a> {
+impl Import {
     fn new(
-        plan: &'a ImportPlan,
+        plan: ImportPlan,
+        limits: &TopicLimits,
         transaction: Option<&InTransaction>,
         driver: &Driver,
         of: u64,
-    ) -> Result<Import<'a>, Failure> {
+    ) -> Result<Import, Failure> {
         let settings = ProducerSettings {
             idempotence: plan.settings.acks == Acks::All,
             ..plan.settings.clone()
@@ -174,8 +191,8 @@ impl<'a> Import<'a> {
         links.create_topics = true;
         let config = ProducerConfig::new(links, &settings).map_err(|error| error.to_failure())?;
         let config = ProducerConfig {
-            batch_bytes: BATCH_BYTES,
-            max_request_bytes: REQUEST_BYTES,
+            batch_bytes: limits.batch_bytes(BATCH_BYTES),
+            max_request_bytes: MAX_RECORD_BYTES,
             buffer_bytes: BUFFER_BYTES,
             ..config
         };
@@ -191,7 +208,6 @@ impl<'a> Import<'a> {
             producer: producer.map_err(|error| error.to_failure())?,
             tally: Tally::default(),
             waiting: Vec::new().into_iter(),
-            skip: plan.skip,
             read: 0,
             of,
             wrong: 0,
@@ -265,8 +281,7 @@ impl<'a> Import<'a> {
 
     fn take(&mut self, piece: Option<Piece>) {
         let Some(piece) = piece else {
-            let why = io::Error::other("the thread that reads it is gone");
-            return self.end(Over::Failed(unreadable(self.plan, &why)));
+            return self.end(Over::Failed(reader_gone(&self.plan)));
         };
         self.waiting = piece.records.into_iter();
         self.read = piece.read;
@@ -274,8 +289,8 @@ impl<'a> Import<'a> {
         self.first_wrong = self.first_wrong.take().or(piece.first_wrong);
         self.over = piece.end.map(|end| match end {
             End::Whole(notes) => Over::Whole(notes),
-            End::Wrong(wrong) => Over::Failed(wrong_failure(self.plan, &wrong)),
-            End::Unreadable(error) => Over::Failed(unreadable(self.plan, &error)),
+            End::Wrong(rejection) => Over::Failed(wrong_failure(&self.plan, &rejection)),
+            End::Unreadable(error) => Over::Failed(unreadable(&self.plan, &error)),
         });
     }
 
@@ -290,18 +305,11 @@ impl<'a> Import<'a> {
             let Some(record) = self.waiting.next() else {
                 return;
             };
-            if self.skip > 0 {
-                self.skip -= 1;
-                continue;
-            }
-            let partition = match self.plan.settings.partition {
-                PartitionBy::Fixed(partition) => Some(partition),
-                PartitionBy::Automatic => record.partition,
-            };
+            let partition = record.partition;
             let is_missing =
                 |p: PartitionIndex| partitions.is_some_and(|count| !(0..count).contains(&p.0));
             if let Some(missing) = partition.filter(|partition| is_missing(*partition)) {
-                let failure = no_partition(self.plan, record.line, missing, partitions);
+                let failure = no_partition(&self.plan, record.line, missing, partitions);
                 return self.end(Over::Failed(failure));
             }
             let line = record.line;
@@ -320,7 +328,7 @@ impl<'a> Import<'a> {
             match sent {
                 Ok(_) => self.tally.hand_over(line),
                 Err(error) => {
-                    let failure = not_taken(self.plan, line, &error.to_string());
+                    let failure = not_taken(&self.plan, line, &error.to_string());
                     return self.end(Over::Failed(failure));
                 }
             }
@@ -330,7 +338,7 @@ impl<'a> Import<'a> {
     fn progress(&self) -> Progress {
         Progress {
             records: self.tally.written(),
-            done: self.read,
+            done: self.of.max(self.read).midpoint(self.read),
             of: self.of.max(self.read),
         }
     }
@@ -438,13 +446,8 @@ impl<'a> Import<'a> {
         if self.plan.settings.acks == Acks::None {
             sentence += " With acks=0 no broker confirmed them.";
         }
-        if let Some(first) = &self.first_wrong {
-            sentence += &format!(
-                " Left out: {} that cannot be read; the first: {first}.",
-                count(self.wrong)
-            );
-        }
-        for note in notes {
+        let left_out = left_out(self.wrong, self.first_wrong.as_ref());
+        for note in left_out.iter().chain(notes) {
             sentence += &format!(" {note}");
         }
         Done {
@@ -480,23 +483,29 @@ fn unreadable(plan: &ImportPlan, error: &io::Error) -> Failure {
     }
 }
 
-fn wrong_failure(plan: &ImportPlan, wrong: &Wrong) -> Failure {
+fn reader_gone(plan: &ImportPlan) -> Failure {
+    unreadable(plan, &io::Error::other("the thread that reads it is gone"))
+}
+
+fn wrong_failure(plan: &ImportPlan, rejection: &Rejection) -> Failure {
+    let wrong = &rejection.wrong;
     let about = Wrong {
         remedy: String::new(),
         ..wrong.clone()
     };
     Failure {
-        name: "WRONG_RECORD".into(),
+        name: rejection.name.into(),
         what: format!("{}, {about}", name_of(&plan.file)),
         what_to_do: capitalized(&wrong.remedy),
     }
 }
 
 /// The failure of a file that was refused before anything of it was written.
-fn nothing_written(failure: Failure, wrong: &Wrong) -> Failure {
+fn nothing_written(plan: &ImportPlan, rejection: &Rejection) -> Failure {
+    let failure = wrong_failure(plan, rejection);
     let skip = "import without what is wrong (--skip-wrong)";
-    let what_to_do = match (wrong.line, failure.what_to_do.as_str()) {
-        (0, _) => failure.what_to_do,
+    let what_to_do = match (rejection.wrong.line, failure.what_to_do.as_str()) {
+        (line, _) if line == 0 || plan.skip_wrong => failure.what_to_do,
         (_, "") => capitalized(skip),
         (_, remedy) => format!("{remedy}, or {skip}"),
     };

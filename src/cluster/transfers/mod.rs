@@ -5,6 +5,7 @@
 
 mod export;
 mod import;
+mod limits;
 mod merge;
 mod pieces;
 pub mod reading;
@@ -16,6 +17,10 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use tokio::sync::{mpsc, oneshot};
+
+pub use self::import::{FileCheck, left_out};
+pub use self::limits::{MAX_RECORD_BYTES, TopicLimits};
+pub use self::pieces::{End, OpenFile, PieceReader, RecordSelection};
 
 use self::export::Sink;
 use self::import::InTransaction;

@@ -1,5 +1,7 @@
 //! Files as people have them, and records that come back as they were.
 
+mod dumps;
+mod guesses;
 mod mistakes;
 mod people;
 mod pieces;

@@ -111,6 +111,9 @@ impl ImportRecords {
             sample: Ok(sample), ..
         }) = &answer
         {
+            // A new topic needs the partitions that the file names.
+            let partitions = &mut self.form.topic.partitions;
+            *partitions = sample.partitions.min(MAX_PARTITIONS).max(*partitions);
             self.readable = Some(sample.clone());
         }
         self.shown = Some((question, answer));

@@ -23,7 +23,7 @@ pub(super) enum WholeEnd {
     },
 }
 
-impl Import<'_> {
+impl Import {
     /// Whether records may be handed over; begins the transaction once that is possible.
     pub(super) fn takes_records(&mut self) -> bool {
         while let Some(event) = self.producer.poll_transaction() {

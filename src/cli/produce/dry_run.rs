@@ -1,0 +1,137 @@
+//! `klar ctl produce --file --dry-run`: prints how a file is read, and checks all of it as an import would.
+//!
+//! It needs no running klar. Without one, the file is checked against Kafka's defaults.
+
+use std::io::IsTerminal as _;
+use std::path::Path;
+use std::sync::atomic::Ordering;
+use std::time::Instant;
+
+use crate::cli::control::{CtlError, snapshot};
+use crate::cli::interrupt;
+use crate::cli::print::print_line;
+use crate::cli::transfer::{SHOWN_EVERY, clear_progress, show_progress};
+use crate::cluster::{FileCheck, TopicLimits};
+use crate::formats::{FileRecord, Sample};
+use crate::ids::Time;
+use crate::inspect::{ColumnUse, Failure, FileFormat, ImportPlan, one_line};
+use crate::runtime::Clock;
+
+/// Records that a dry run prints.
+const PREVIEWED: usize = 5;
+/// Fields of a column that a dry run prints.
+const EXAMPLES: usize = 3;
+
+/// Fails as the import would fail before it sends anything.
+pub fn run(dir: &Path, plan: &ImportPlan, sample: &Sample) -> Result<(), CtlError> {
+    preview(&plan.file, sample)?;
+    let limits = match snapshot(dir) {
+        Ok(json) => {
+            let snapshot = serde_json::from_str(&json).map_err(CtlError::Strange)?;
+            TopicLimits::of(&snapshot, &plan.topic)
+        }
+        Err(CtlError::NobodyThere { .. }) => {
+            print_line(
+                "No klar is running: the file is checked against a new topic with Kafka's defaults.",
+            )?;
+            TopicLimits::by_default(&plan.topic, Clock::new().now())
+        }
+        Err(error) => return Err(error),
+    };
+    let interrupted = interrupt::listen().map_err(CtlError::Silent)?;
+    let bytes = std::fs::metadata(&plan.file).map_or(0, |file| file.len());
+    let (is_terminal, mut shown) = (std::io::stderr().is_terminal(), Instant::now());
+    let checked = FileCheck::run(plan, &limits, |check| {
+        if is_terminal && shown.elapsed() >= SHOWN_EVERY {
+            shown = Instant::now();
+            show_progress(check.read, bytes, check.records);
+        }
+        if interrupted.load(Ordering::Relaxed) {
+            return Err(Failure {
+                name: "CANCELLED".into(),
+                what: "the dry run was cancelled".into(),
+                what_to_do: "Nothing was sent".into(),
+            });
+        }
+        Ok(())
+    });
+    clear_progress();
+    for sentence in checked.map_err(CtlError::Failed)?.forecast(plan, &limits) {
+        print_line(&one_line(&sentence))?;
+    }
+    print_line("Nothing was sent: this was a dry run.")
+}
+
+/// Prints how a file is read and what its first records are.
+fn preview(file: &Path, sample: &Sample) -> Result<(), CtlError> {
+    let reading = &sample.reading;
+    let form = match reading.format {
+        Some(FileFormat::Table) => "a table",
+        Some(FileFormat::JsonLines) => "JSON lines",
+        Some(FileFormat::JsonArray) => "a JSON array",
+        Some(FileFormat::Lines) | None => "lines",
+    };
+    let mut line = format!(
+        "{}: {form} in {}",
+        file.display(),
+        reading.encoding.as_deref().unwrap_or("utf-8")
+    );
+    if let (Some(FileFormat::Table), Some(separator)) = (reading.format, reading.separator) {
+        line += &match separator {
+            '\t' => ", separated by tabs".to_owned(),
+            other => format!(", separated by {other}"),
+        };
+    }
+    print_line(&line)?;
+    for note in &sample.notes {
+        print_line(&one_line(note))?;
+    }
+    let columns = reading.columns.iter().flatten();
+    for (column, examples) in columns.zip(&sample.examples) {
+        let examples = examples.iter().take(EXAMPLES);
+        let examples: Vec<_> = examples.map(|example| one_line(example)).collect();
+        let (name, is) = (one_line(&column.name), word_of(column.is));
+        print_line(&format!("column {name}\t{is}\t{}", examples.join(", ")))?;
+    }
+    for record in sample.records.iter().take(PREVIEWED) {
+        print_line(&record_line(record))?;
+    }
+    Ok(())
+}
+
+fn word_of(is: ColumnUse) -> &'static str {
+    match is {
+        ColumnUse::Key => "key",
+        ColumnUse::Value => "value",
+        ColumnUse::Member => "text in the value",
+        ColumnUse::Number => "number in the value",
+        ColumnUse::Timestamp => "timestamp",
+        ColumnUse::Partition => "partition",
+        ColumnUse::Header => "header",
+        ColumnUse::Ignored => "left out",
+    }
+}
+
+fn record_line(record: &FileRecord) -> String {
+    let text = |bytes: &Option<Vec<u8>>| match bytes {
+        Some(bytes) => one_line(&String::from_utf8_lossy(bytes)).into_owned(),
+        None => "null".to_owned(),
+    };
+    let mut line = format!(
+        "line {}\tkey {}\tvalue {}",
+        record.line,
+        text(&record.key),
+        text(&record.value)
+    );
+    if let Some(ms) = record.timestamp_ms {
+        line += &format!("\ttimestamp {}", Time::from_ms(ms).iso());
+    }
+    if let Some(partition) = record.partition {
+        line += &format!("\tpartition {partition}");
+    }
+    for (name, value) in &record.headers {
+        let name = String::from_utf8_lossy(name);
+        line += &format!("\theader {}={}", one_line(&name), text(value));
+    }
+    line
+}

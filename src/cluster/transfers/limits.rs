@@ -1,0 +1,321 @@
+//! What a topic would refuse, checked before the first record of a file is sent.
+//!
+//! The broker still decides. A limit that a snapshot does not show, as with some remote clusters, is not checked here.
+
+use std::collections::BTreeMap;
+
+use crate::client::Codec;
+use crate::formats::{FileRecord, Wrong};
+use crate::ids::{PartitionIndex, Time};
+use crate::inspect::amounts::{count, counted};
+use crate::inspect::{ClusterSnapshot, Column, ColumnUse, Compression, shell_word};
+use crate::wire::records::BatchBuilder;
+
+/// The largest record that is sent, before compression. Brokers usually take less.
+pub const MAX_RECORD_BYTES: usize = 16 * 1024 * 1024;
+/// Partitions that a missing topic gets at most because a file names them.
+const MAX_CREATED_PARTITIONS: i32 = 1_000;
+/// More than the header of a batch.
+const BATCH_HEADER_BYTES: usize = 64;
+
+/// Kafka's defaults of the broker configurations that are checked.
+const KAFKA_DEFAULTS: [(&str, &str); 2] = [
+    ("message.max.bytes", "1048588"),
+    ("log.message.timestamp.after.max.ms", "3600000"),
+];
+
+/// A record that cannot be read or that the topic would refuse.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Rejection {
+    /// The name of the failure: Kafka's error where a broker would answer with one.
+    pub name: &'static str,
+    pub wrong: Wrong,
+}
+
+impl From<Wrong> for Rejection {
+    fn from(wrong: Wrong) -> Rejection {
+        let name = "WRONG_RECORD";
+        Rejection { name, wrong }
+    }
+}
+
+/// What a topic demands of records, or will demand once it is created.
+#[derive(Debug, Clone)]
+pub struct TopicLimits {
+    topic: String,
+    /// `None` if the topic does not exist.
+    partitions: Option<i32>,
+    /// Partitions that the brokers give a topic which they create for a producer; `None` if they create none.
+    default_partitions: Option<i32>,
+    /// The largest batch, and the configuration that says so.
+    max_batch: (usize, &'static str),
+    needs_keys: bool,
+    earliest_ms: i64,
+    latest_ms: i64,
+    /// Records are compressed with this.
+    pub compression: Compression,
+    /// The topic's `compression.type`, unless it keeps the producer's.
+    stored_codec: Option<Codec>,
+    /// Another remedy for a timestamp that is out of range.
+    timestamp_remedy: Option<(String, String)>,
+}
+
+impl TopicLimits {
+    /// The limits of a topic in a cluster.
+    pub fn of(snapshot: &ClusterSnapshot, topic: &str) -> TopicLimits {
+        TopicLimits::after_changes(snapshot, topic, &BTreeMap::new(), &BTreeMap::new())
+    }
+
+    /// The limits of a new topic in a cluster with Kafka's defaults.
+    pub fn by_default(topic: &str, time: Time) -> TopicLimits {
+        let defaults = KAFKA_DEFAULTS.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let snapshot = ClusterSnapshot {
+            time,
+            ..ClusterSnapshot::default()
+        };
+        TopicLimits::after_changes(&snapshot, topic, &BTreeMap::new(), &defaults.into())
+    }
+
+    /// The limits of a topic with changes to its own and to the brokers' configurations, which a snapshot may not show yet.
+    pub fn after_changes(
+        snapshot: &ClusterSnapshot,
+        topic: &str,
+        topic_changes: &BTreeMap<String, String>,
+        broker_changes: &BTreeMap<String, String>,
+    ) -> TopicLimits {
+        let existing = snapshot.topic(topic);
+        let of_broker = |name: &str| {
+            let mut settings = snapshot.brokers.iter().flat_map(|broker| &broker.settings);
+            settings
+                .find(|(known, ..)| known == name)
+                .map(|(_, value, _)| value)
+        };
+        let config = |name: &str, broker_name: &str| {
+            let shown = existing.and_then(|topic| topic.config(name));
+            let own = topic_changes
+                .get(name)
+                .or(shown.filter(|c| c.set).map(|c| &c.value));
+            let inherited = match existing {
+                Some(_) => shown.map(|config| &config.value),
+                None => of_broker(broker_name),
+            };
+            own.or(broker_changes.get(broker_name)).or(inherited)
+        };
+        let number = |name: &str, broker_name: &str| {
+            let value = config(name, broker_name).and_then(|value| value.trim().parse().ok());
+            value.unwrap_or(i64::MAX)
+        };
+        let size = |name: &'static str, broker_name: &str| {
+            (
+                usize::try_from(number(name, broker_name)).unwrap_or(usize::MAX),
+                name,
+            )
+        };
+        let stamping = config("message.timestamp.type", "log.message.timestamp.type");
+        let margin_ms = |name: &str| match stamping {
+            Some(stamping) if stamping == "LogAppendTime" => i64::MAX,
+            _ => number(name, &format!("log.{name}")),
+        };
+        let now_ms = snapshot.time.as_ms();
+        let creates = of_broker("auto.create.topics.enable").is_some_and(|flag| flag == "true");
+        let default_partitions = of_broker("num.partitions").and_then(|count| count.parse().ok());
+        TopicLimits {
+            topic: topic.to_owned(),
+            partitions: existing
+                .map(|topic| i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX)),
+            default_partitions: default_partitions.filter(|_| creates),
+            max_batch: size("max.message.bytes", "message.max.bytes")
+                .min(size("segment.bytes", "log.segment.bytes")),
+            needs_keys: config("cleanup.policy", "log.cleanup.policy")
+                .is_some_and(|policy| policy.contains("compact")),
+            earliest_ms: now_ms.saturating_sub(margin_ms("message.timestamp.before.max.ms")),
+            latest_ms: now_ms.saturating_add(margin_ms("message.timestamp.after.max.ms")),
+            compression: Compression::None,
+            stored_codec: config("compression.type", "compression.type")
+                .and_then(|name| stored_codec(name)),
+            timestamp_remedy: None,
+        }
+    }
+
+    /// Has messages name the column that the timestamps come from, and the option that keeps it from becoming them.
+    pub fn name_columns(&mut self, columns: &[Column]) {
+        let has_key = columns.iter().any(|column| column.is == ColumnUse::Key);
+        let has_value = columns.iter().any(|column| column.is == ColumnUse::Value);
+        let (what, option) = if has_key && has_value {
+            ("a header", "--header-column")
+        } else {
+            ("text", "--text-column")
+        };
+        let times = columns
+            .iter()
+            .filter(|column| column.is == ColumnUse::Timestamp);
+        let options = times
+            .clone()
+            .map(|column| format!("{option} {}", shell_word(&column.name)));
+        let remedy = format!(
+            "keep the column as {what} ({})",
+            options.collect::<Vec<_>>().join(" ")
+        );
+        self.timestamp_remedy = times
+            .map(|column| (column.name.clone(), remedy.clone()))
+            .next();
+    }
+
+    /// The size at which a producer must close a batch, so that records that fit one by one also fit together. The margin is
+    /// for data that grows when it is compressed.
+    pub fn batch_bytes(&self, wanted: usize) -> usize {
+        wanted.min(self.max_batch.0 / 4 * 3)
+    }
+
+    /// How many partitions to create the topic with, if it is missing and the brokers' default would lack this one.
+    pub fn partitions_to_create(&self, highest: PartitionIndex) -> Option<i32> {
+        let default = self
+            .default_partitions
+            .filter(|_| self.partitions.is_none())?;
+        (highest.0 >= default).then(|| highest.0.saturating_add(1))
+    }
+
+    /// # Errors
+    /// The topic would refuse the record.
+    pub fn check(&self, record: &FileRecord) -> Result<(), Rejection> {
+        let checked = self
+            .check_partition(record)
+            .and_then(|()| self.check_key(record));
+        let checked = checked.and_then(|()| self.check_timestamp(record));
+        checked.and_then(|()| self.check_size(record))
+    }
+
+    fn check_partition(&self, record: &FileRecord) -> Result<(), Rejection> {
+        let (Some(partition), topic) = (record.partition, &self.topic) else {
+            return Ok(());
+        };
+        let (why, remedy) = match self.partitions {
+            Some(count @ 1..) if partition.0 >= count => (
+                format!(
+                    "{topic} has no partition {partition}, only {}",
+                    counted(count.unsigned_abs().into(), "partition")
+                ),
+                "add partitions to the topic",
+            ),
+            None if partition.0
+                >= MAX_CREATED_PARTITIONS.max(self.default_partitions.unwrap_or(0)) =>
+            {
+                (
+                    format!(
+                        "{topic} does not exist, and an import creates at most {MAX_CREATED_PARTITIONS} partitions, not partition {partition}"
+                    ),
+                    "create the topic first",
+                )
+            }
+            _ => return Ok(()),
+        };
+        let remedy = format!("{remedy}, or do not take partitions from the file");
+        Err(rejection("NOT_SENT", record, why, remedy))
+    }
+
+    fn check_key(&self, record: &FileRecord) -> Result<(), Rejection> {
+        if record.key.is_some() || !self.needs_keys {
+            return Ok(());
+        }
+        let why = format!("the record has no key, and {} is compacted", self.topic);
+        let remedy = "give each record a key".to_owned();
+        Err(rejection("INVALID_RECORD (87)", record, why, remedy))
+    }
+
+    fn check_timestamp(&self, record: &FileRecord) -> Result<(), Rejection> {
+        let (side, config) = match record.timestamp_ms {
+            // Kafka's −1 is no timestamp.
+            None | Some(-1) => return Ok(()),
+            Some(ms) if ms > self.latest_ms => ("future", "message.timestamp.after.max.ms"),
+            Some(ms) if ms < self.earliest_ms => ("past", "message.timestamp.before.max.ms"),
+            Some(_) => return Ok(()),
+        };
+        let time = Time::from_ms(record.timestamp_ms.unwrap_or_default()).iso();
+        let why = format!(
+            "the timestamp {time} is further in the {side} than {} accepts",
+            self.topic
+        );
+        let remedy = format!("raise {config} of the topic");
+        let mut rejection = rejection("INVALID_TIMESTAMP (32)", record, why, remedy);
+        if let Some((column, first)) = &self.timestamp_remedy {
+            rejection.wrong.column = Some(column.clone());
+            rejection.wrong.remedy = format!("{first}, or {}", rejection.wrong.remedy);
+        }
+        Err(rejection)
+    }
+
+    fn check_size(&self, record: &FileRecord) -> Result<(), Rejection> {
+        let headers = record.headers.iter();
+        let headers: Vec<_> = headers
+            .map(|(name, value)| (&name[..], value.as_deref()))
+            .collect();
+        let (key, value) = (record.key.as_deref(), record.value.as_deref());
+        let bytes = BatchBuilder::record_bytes(key, value, &headers);
+        if bytes > MAX_RECORD_BYTES {
+            let (bytes, limit) = (count(bytes as u64), MAX_RECORD_BYTES / 1024 / 1024);
+            let why = format!("the record has {bytes} bytes, and klar sends at most {limit} MiB");
+            return Err(rejection("NOT_SENT", record, why, "split it".to_owned()));
+        }
+        if bytes + BATCH_HEADER_BYTES <= self.batch_bytes(usize::MAX) {
+            return Ok(());
+        }
+        // Such a record is alone in its batch, and only building the batch shows its size.
+        let built = |codec: Codec| {
+            let mut batch = BatchBuilder::new().codec(codec);
+            batch.push(
+                record.timestamp_ms.unwrap_or_default(),
+                key,
+                value,
+                &headers,
+            );
+            batch.build().map_or(bytes, |batch| batch.len())
+        };
+        let bytes = built(codec(self.compression)).max(self.stored_codec.map_or(0, built));
+        let (limit, config) = self.max_batch;
+        if bytes <= limit {
+            return Ok(());
+        }
+        let (bytes, limit) = (count(bytes as u64), count(limit as u64));
+        let why = format!(
+            "the record takes {bytes} bytes, and {config} of {} is {limit}",
+            self.topic
+        );
+        let remedy = match self.compression {
+            Compression::None => format!("raise {config}, or use compression"),
+            _ => format!("raise {config}"),
+        };
+        Err(rejection("MESSAGE_TOO_LARGE (10)", record, why, remedy))
+    }
+}
+
+fn codec(compression: Compression) -> Codec {
+    match compression {
+        Compression::None => Codec::None,
+        Compression::Gzip => Codec::Gzip,
+        Compression::Snappy => Codec::Snappy,
+        Compression::Lz4 => Codec::Lz4,
+        Compression::Zstd => Codec::Zstd,
+    }
+}
+
+fn stored_codec(compression_type: &str) -> Option<Codec> {
+    Some(match compression_type {
+        "uncompressed" => Codec::None,
+        "gzip" => Codec::Gzip,
+        "snappy" => Codec::Snappy,
+        "lz4" => Codec::Lz4,
+        "zstd" => Codec::Zstd,
+        _ => return None,
+    })
+}
+
+fn rejection(name: &'static str, record: &FileRecord, why: String, remedy: String) -> Rejection {
+    let wrong = Wrong {
+        line: record.line,
+        column: None,
+        found: String::new(),
+        why,
+        remedy,
+    };
+    Rejection { name, wrong }
+}

@@ -1,0 +1,61 @@
+//! Files of records as a start file names them with `records = "FILE"`: the name decides the format, and nothing but the
+//! encoding is detected.
+
+use super::encoding::{self, Decoding};
+use super::lines::Lines;
+use super::meaning::Meaning;
+use super::reader::{self, Source};
+use super::sample::{find_format, json_format};
+use super::{FileRecord, RecordReader, Wrong, json, sample};
+use crate::inspect::{FileFormat, FileReading};
+
+/// A reader for the whole file, and what the user should know about it.
+pub struct PreparedReader {
+    pub reader: RecordReader,
+    pub notes: Vec<String>,
+    /// Its lines are read as values, although an import would read them as the rows of a table.
+    pub looks_like_table: bool,
+}
+
+/// In a `.jsonl` file each line is a record with exactly klar's names; in any other file each line is a value. The lines
+/// of a `.json` document mean nothing alone, so such a file is read as an import reads it.
+pub fn reader_by_name(
+    file_name: &str,
+    beginning: &[u8],
+    is_whole: bool,
+) -> Result<PreparedReader, Wrong> {
+    let (encoding, note) = encoding::find(None, beginning, is_whole)?;
+    let mut text = String::new();
+    // The reader reports bytes that are wrong, with their line.
+    let _ = Decoding::new(encoding).decode(beginning, is_whole, &mut text);
+    let source = match file_name.rsplit_once('.').map(|(_, ending)| ending) {
+        Some("jsonl" | "ndjson") => Source::JsonLines(Lines::new(&text), Meaning::exact()),
+        Some("json") if is_document(&text) => {
+            let found = sample(file_name, beginning, is_whole, &FileReading::default())?;
+            return Ok(PreparedReader {
+                reader: RecordReader::new(&found.reading),
+                notes: found.notes,
+                looks_like_table: false,
+            });
+        }
+        _ => Source::Lines(Lines::new(&text)),
+    };
+    Ok(PreparedReader {
+        looks_like_table: find_format(file_name, &text, is_whole) == FileFormat::Table,
+        reader: RecordReader::of_source(encoding, source),
+        notes: note.into_iter().collect(),
+    })
+}
+
+/// Whether text is one JSON array, or JSON whose first value spans lines.
+fn is_document(text: &str) -> bool {
+    let text = text.trim_start();
+    let first = text.split_once('\n').map(|(line, _)| line);
+    let spans_lines = first.is_some_and(|line| json::check(line, 1).is_err());
+    json_format(text) == FileFormat::JsonArray || (text.starts_with(['{', '[']) && spans_lines)
+}
+
+/// One record from its JSON, as a line of such a `.jsonl` file has it.
+pub fn exact_record(json: String, line: u64) -> Result<FileRecord, Wrong> {
+    reader::of_json((line, json), &Meaning::exact())
+}

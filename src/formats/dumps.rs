@@ -1,0 +1,228 @@
+//! Records as other Kafka tools write them: kcat, rpk, kaf and Redpanda Console.
+//!
+//! A dump is recognized by the names of its members, and each member then means what its tool means by it.
+
+use super::meaning::{Header, decoded, headers_of};
+use super::{FileRecord, Wrong, json, names};
+use crate::inspect::{Column, ColumnUse};
+
+/// The tool that wrote a file of records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DumpFormat {
+    /// `kcat -C -J`
+    Kcat,
+    /// `rpk topic consume`
+    Rpk,
+    /// `kaf consume --output json` or `json-each-row`
+    Kaf,
+    /// *Save Messages* as JSON
+    ConsoleJson,
+    /// *Save Messages* as CSV
+    ConsoleTable,
+}
+
+/// Members that describe how a record was stored, and are no part of it.
+const STORAGE_DETAILS: &[&str] = &[
+    "topic",
+    "offset",
+    "tstype",
+    "broker",
+    "compression",
+    "isTransactional",
+    "keySize",
+    "valueSize",
+];
+
+/// The encoding `x-user-defined` turns each byte above 127 into this code point plus the byte.
+const BYTE_CHARACTERS: u32 = 0xf700;
+
+/// Whether a file begins as kcat writes it. kcat copies the bytes of records into its JSON, whatever they are.
+pub fn is_from_kcat(beginning: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(&beginning[..beginning.len().min(512)]);
+    if !text.starts_with("{\"topic\":\"") {
+        return false;
+    }
+    let metadata = text.split(",\"key\":").next().unwrap_or_default();
+    let object = format!("{metadata}}}");
+    let members = json::members(&object).into_iter();
+    let names: Vec<String> = members.map(|(name, _)| name).collect();
+    DumpFormat::of_object(&names) == Some(DumpFormat::Kcat)
+}
+
+/// The bytes of UTF-8 text that was decoded as `x-user-defined`.
+pub fn original_bytes(text: &[u8]) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(text.len());
+    for character in String::from_utf8_lossy(text).chars() {
+        let byte = u32::from(character).checked_sub(BYTE_CHARACTERS);
+        match byte.and_then(|byte| u8::try_from(byte).ok()) {
+            Some(byte @ 128..) => bytes.push(byte),
+            _ => bytes.extend(character.encode_utf8(&mut [0; 4]).bytes()),
+        }
+    }
+    bytes
+}
+
+/// A record that was decoded as `x-user-defined`, with the bytes that the file has.
+pub fn with_original_bytes(mut record: FileRecord) -> FileRecord {
+    let headers = record.headers.iter_mut();
+    let headers = headers.flat_map(|(name, value)| [Some(name), value.as_mut()]);
+    let parts = headers.chain([record.key.as_mut(), record.value.as_mut()]);
+    for part in parts.flatten().filter(|part| !part.is_ascii()) {
+        *part = original_bytes(part);
+    }
+    record
+}
+
+impl DumpFormat {
+    /// The tool that writes objects with these members, in this order.
+    pub fn of_object(names: &[String]) -> Option<DumpFormat> {
+        let names: Vec<&str> = names.iter().map(String::as_str).collect();
+        let has = |name: &str| names.contains(&name);
+        let names = names.strip_prefix(&["headers"]).unwrap_or(&names);
+        match names {
+            ["topic", "partition", "offset", "tstype" | "broker", ..] => Some(DumpFormat::Kcat),
+            ["topic", parts @ .., "timestamp", "partition", "offset"]
+                if parts.iter().all(|name| names::is_exact(name)) =>
+            {
+                Some(DumpFormat::Rpk)
+            }
+            ["key", "offset", "partition", "payload", "timestamp"]
+            | [
+                "topic",
+                "partition",
+                "offset",
+                "timestamp",
+                "headers",
+                "key",
+                "payload",
+            ] => Some(DumpFormat::Kaf),
+            _ if has("partitionID") && has("offset") && has("key") => Some(DumpFormat::ConsoleJson),
+            _ => None,
+        }
+    }
+
+    /// The same for an object that the sample cuts in its value. rpk has its metadata after the value.
+    pub fn of_cut_object(names: &[String]) -> Option<DumpFormat> {
+        let is_rpk = names == ["topic", "key", "value"] || names == ["topic", "value"];
+        let is_kaf = names.ends_with(&["key", "offset", "partition", "payload"].map(str::to_owned));
+        let known = is_rpk
+            .then_some(DumpFormat::Rpk)
+            .or(is_kaf.then_some(DumpFormat::Kaf));
+        known.or_else(|| DumpFormat::of_object(names))
+    }
+
+    /// The tool that writes tables with these columns.
+    pub fn of_table(names: &[String]) -> Option<DumpFormat> {
+        let is_console = DumpFormat::of_object(names) == Some(DumpFormat::ConsoleJson);
+        is_console.then_some(DumpFormat::ConsoleTable)
+    }
+
+    /// Says which tool it is, and what that tool has not kept of the records.
+    pub fn note(self) -> &'static str {
+        match self {
+            DumpFormat::Kcat => "The file is read as a dump of kcat.",
+            DumpFormat::Rpk => {
+                "The file is read as a dump of rpk, which keeps only text. A record without a value is a tombstone."
+            }
+            DumpFormat::Kaf => {
+                "The file is read as a dump of kaf, which keeps only text and writes null as empty text. An empty key is null, and an empty value is a tombstone."
+            }
+            DumpFormat::ConsoleJson => {
+                "The file is read as a dump of Redpanda Console, which reformats JSON unless raw data is included."
+            }
+            DumpFormat::ConsoleTable => {
+                "The file is read as a table of Redpanda Console, which has no headers and has replaced commas with semicolons. Its JSON keeps them."
+            }
+        }
+    }
+
+    /// What a member of a dump is. One that its tool is not known to write is kept as a header.
+    pub fn column(name: &str) -> Column {
+        let is = match name {
+            "key" => ColumnUse::Key,
+            "value" | "payload" => ColumnUse::Value,
+            "timestamp" | "ts" => ColumnUse::Timestamp,
+            "partition" | "partitionID" => ColumnUse::Partition,
+            _ if STORAGE_DETAILS.contains(&name) => ColumnUse::Ignored,
+            _ => ColumnUse::Header,
+        };
+        let name = name.to_owned();
+        Column { name, is }
+    }
+
+    /// The bytes of a key or a value.
+    pub fn payload(self, json: &str) -> Result<Option<Vec<u8>>, Wrong> {
+        Ok(match (self, json) {
+            (DumpFormat::Kaf, "\"\"") => None,
+            // kaf embeds what it can parse as JSON, so this is the text `null`.
+            (DumpFormat::Kaf, "null") => Some(json.into()),
+            (DumpFormat::ConsoleJson, _) => return console_payload(json, false),
+            _ => json::payload(json),
+        })
+    }
+
+    /// The headers of a record; `None` if this is no list of them.
+    pub fn headers(self, json: &str) -> Result<Option<Vec<Header>>, Wrong> {
+        let elements = json.starts_with('[').then(|| json::parts(json));
+        let (mut headers, elements) = (Vec::new(), elements.unwrap_or_default());
+        match (self, elements.first().and_then(|first| first.get(..1))) {
+            // Names and values alternate.
+            (DumpFormat::Kcat, Some("\"")) if elements.len() % 2 == 0 => {
+                for pair in elements.chunks_exact(2) {
+                    let name = json::payload(pair[0]).unwrap_or_default();
+                    headers.push((name, json::payload(pair[1])));
+                }
+            }
+            // Go writes bytes as base64.
+            (DumpFormat::Kaf, Some("{")) if json::member(elements[0], "Key").is_some() => {
+                for header in elements {
+                    let bytes = |name| json::member(header, name).and_then(json::payload);
+                    let name = decoded(&bytes("Key").unwrap_or_default())?;
+                    headers.push((name, bytes("Value").map(|v| decoded(&v)).transpose()?));
+                }
+            }
+            (DumpFormat::ConsoleJson, Some("{")) => {
+                for header in elements {
+                    let Some(name) = json::member(header, "key").and_then(json::payload) else {
+                        return Ok(None);
+                    };
+                    let value = json::member(header, "value").unwrap_or("null");
+                    headers.push((name, console_payload(value, true)?));
+                }
+            }
+            _ => return Ok(headers_of(json)),
+        }
+        Ok(Some(headers))
+    }
+}
+
+/// The bytes in one of Redpanda Console's objects such as `{"payload":"k1","encoding":"text"}`.
+fn console_payload(wrapper: &str, is_header: bool) -> Result<Option<Vec<u8>>, Wrong> {
+    let member = |name| json::member(wrapper, name);
+    let Some(encoding) = member("encoding").map(json::text_of) else {
+        return Ok(json::payload(wrapper));
+    };
+    if member("isPayloadNull") == Some("true") || matches!(&*encoding, "null" | "none") {
+        return Ok(None);
+    }
+    // It is empty where Console has not loaded the raw data.
+    let raw = member("rawPayload").and_then(json::payload);
+    if let Some(raw) = raw.filter(|raw| !raw.is_empty()) {
+        return decoded(&raw).map(Some);
+    }
+    let (Some(payload), "text" | "json") = (member("payload"), &*encoding) else {
+        let why = "was decoded by Redpanda Console, and its bytes are not in the file";
+        let remedy = "save the messages again with \"Include raw data\"";
+        return Err(Wrong::new(&encoding, why, remedy));
+    };
+    let bytes = json::payload(payload).unwrap_or_else(|| payload.into());
+    let size = member("size").and_then(|size| size.parse::<usize>().ok());
+    if let (true, Some(size @ 1..)) = (bytes.is_empty(), size) {
+        let why = format!("Redpanda Console has left out these {size} bytes");
+        return Err(Wrong::new("", why, "dump the topic with kcat -J"));
+    }
+    // Newer versions quote the text of a header a second time, which its size shows.
+    let unquoted = (is_header && size.is_some_and(|size| size != bytes.len()))
+        .then(|| serde_json::from_slice::<String>(&bytes).ok());
+    Ok(Some(unquoted.flatten().map_or(bytes, String::into_bytes)))
+}

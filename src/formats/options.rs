@@ -1,0 +1,164 @@
+//! How a user asks for a file to be read: the options that `klar ctl produce --file` and start files share.
+
+use super::{Sample, Wrong, sample};
+use crate::inspect::{Column, ColumnUse, DateOrder, FileFormat, FileReading};
+
+/// What is not given here is detected from the beginning of the file.
+#[derive(Debug, Clone, Default)]
+pub struct ReadOptions {
+    pub form: Option<FileForm>,
+    /// Its `format` and `columns` are not used.
+    pub reading: FileReading,
+    /// Columns by name, with the use that each was given.
+    pub columns: Vec<(String, ColumnUse)>,
+}
+
+impl ReadOptions {
+    /// The value of `columns`, from the names that each use was given.
+    pub fn columns_of(uses: &[(&[String], ColumnUse)]) -> Vec<(String, ColumnUse)> {
+        let uses = uses.iter();
+        let columns = uses.flat_map(|(names, is)| names.iter().map(|name| (name.clone(), *is)));
+        columns.collect()
+    }
+
+    /// What the beginning of a file shows when it is read with these options.
+    pub fn sample(
+        &self,
+        file_name: &str,
+        beginning: &[u8],
+        is_whole: bool,
+    ) -> Result<Sample, Wrong> {
+        let of_form = self.form.and_then(|form| form.separator);
+        let mut wished = FileReading {
+            format: self.form.map(|form| form.format),
+            separator: self.reading.separator.or(of_form),
+            columns: None,
+            ..self.reading.clone()
+        };
+        if !self.columns.is_empty() {
+            // Any date order finds the columns. One whose order is open may be about to become text.
+            let probe = FileReading {
+                date_order: Some(DateOrder::DayFirst),
+                ..wished.clone()
+            };
+            let found = sample(file_name, beginning, is_whole, &probe)?.reading;
+            let columns = choose(found.columns.unwrap_or_default(), &self.columns);
+            wished.columns = Some(columns.map_err(|why| Wrong::new("", why, ""))?);
+        }
+        sample(file_name, beginning, is_whole, &wished)
+    }
+}
+
+/// A format as people name it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct FileForm {
+    pub format: FileFormat,
+    pub separator: Option<char>,
+}
+
+pub fn file_form(text: &str) -> Result<FileForm, String> {
+    let (format, separator) = match text.to_lowercase().as_str() {
+        "csv" => (FileFormat::Table, None),
+        "tsv" => (FileFormat::Table, Some('\t')),
+        "json" => (FileFormat::JsonArray, None),
+        "jsonl" | "ndjson" => (FileFormat::JsonLines, None),
+        "lines" | "txt" => (FileFormat::Lines, None),
+        _ => return Err("the formats are csv, tsv, json, jsonl and lines".into()),
+    };
+    Ok(FileForm { format, separator })
+}
+
+pub fn separator(text: &str) -> Result<char, String> {
+    let mut characters = text.chars();
+    match (text, characters.next(), characters.next()) {
+        ("tab" | "\\t", ..) => Ok('\t'),
+        (_, Some(one), None) => Ok(one),
+        _ => Err("write one character, or tab".into()),
+    }
+}
+
+/// Gives columns the uses that were chosen. What klar had found for the others stays as far as it agrees with that.
+fn choose(mut columns: Vec<Column>, chosen: &[(String, ColumnUse)]) -> Result<Vec<Column>, String> {
+    let mut uses: Vec<Option<ColumnUse>> = vec![None; columns.len()];
+    for (name, is) in chosen {
+        let exact = columns.iter().position(|column| column.name == *name);
+        let alike = |column: &Column| column.name.eq_ignore_ascii_case(name);
+        let Some(at) = exact.or_else(|| columns.iter().position(alike)) else {
+            let names: Vec<&str> = columns.iter().map(|column| column.name.as_str()).collect();
+            return Err(format!(
+                "there is no column {name}; there are {}",
+                names.join(", ")
+            ));
+        };
+        if uses[at].replace(*is).is_some() {
+            return Err(format!("column {name} was given two uses"));
+        }
+    }
+    let is_chosen = |is: ColumnUse| uses.contains(&Some(is));
+    for (column, chosen) in columns.iter_mut().zip(&uses) {
+        column.is = match (column.is, chosen) {
+            (_, Some(chosen)) => *chosen,
+            (ColumnUse::Member | ColumnUse::Number, None) if is_chosen(ColumnUse::Value) => {
+                ColumnUse::Ignored
+            }
+            // Members of the value were asked for, so no column is all of it.
+            (ColumnUse::Value, None)
+                if is_chosen(ColumnUse::Member) || is_chosen(ColumnUse::Number) =>
+            {
+                ColumnUse::Member
+            }
+            (found, None) if is_chosen(found) && is_alone(found) => {
+                if is_chosen(ColumnUse::Value) {
+                    ColumnUse::Ignored
+                } else {
+                    ColumnUse::Member
+                }
+            }
+            (found, None) => found,
+        };
+    }
+    Ok(columns)
+}
+
+/// Whether only one column can be this.
+fn is_alone(is: ColumnUse) -> bool {
+    use ColumnUse::{Key, Partition, Timestamp, Value};
+    matches!(is, Key | Value | Timestamp | Partition)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ColumnUse::{Ignored, Key, Member, Number, Timestamp, Value};
+
+    fn chosen(found: &[ColumnUse], chosen: &[(&str, ColumnUse)]) -> Result<Vec<ColumnUse>, String> {
+        let columns = ["id", "at", "name", "price"].iter().zip(found);
+        let columns = columns.map(|(name, is)| Column {
+            name: (*name).to_owned(),
+            is: *is,
+        });
+        let chosen = chosen.iter().map(|(name, is)| ((*name).to_owned(), *is));
+        let columns = choose(columns.collect(), &chosen.collect::<Vec<_>>())?;
+        Ok(columns.iter().map(|column| column.is).collect())
+    }
+
+    #[test]
+    fn a_chosen_column_takes_its_use_from_the_one_that_had_it() {
+        let found = [Key, Timestamp, Member, Number];
+        let check = |choice: &[(&str, ColumnUse)], expected: [ColumnUse; 4]| {
+            assert_eq!(chosen(&found, choice).unwrap(), expected, "{choice:?}");
+        };
+        check(&[("name", Key)], [Member, Timestamp, Key, Number]);
+        check(&[("Name", Value)], [Key, Timestamp, Value, Ignored]);
+        check(
+            &[("price", Value), ("name", Key)],
+            [Ignored, Timestamp, Key, Value],
+        );
+        assert!(
+            chosen(&found, &[("nme", Key)])
+                .unwrap_err()
+                .contains("id, at, name, price")
+        );
+        assert!(chosen(&found, &[("id", Key), ("id", Value)]).is_err());
+    }
+}

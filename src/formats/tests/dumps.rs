@@ -1,0 +1,171 @@
+//! Dumps of other Kafka tools come back as the records that were dumped.
+
+use super::*;
+
+type Bytes<'a> = Option<&'a [u8]>;
+
+fn record(
+    key: Bytes<'_>,
+    value: Bytes<'_>,
+    headers: &[(&str, Bytes<'_>)],
+    timestamp_ms: i64,
+) -> FileRecord {
+    let header =
+        |(name, value): &(&str, Bytes<'_>)| (name.as_bytes().to_vec(), value.map(Vec::from));
+    FileRecord {
+        key: key.map(Vec::from),
+        value: value.map(Vec::from),
+        headers: headers.iter().map(header).collect(),
+        partition: Some(PartitionIndex(2)),
+        timestamp_ms: Some(timestamp_ms),
+        line: 0,
+    }
+}
+
+fn records_of(tool: &str, name: &str, file: impl AsRef<[u8]>) -> Vec<FileRecord> {
+    let file = file.as_ref();
+    let beginning = &file[..file.len().min(SAMPLE_BYTES)];
+    let found = sample(name, beginning, beginning == file, &FileReading::default()).unwrap();
+    assert!(found.notes[0].contains(tool), "{:?}", found.notes);
+    let records = read(&found.reading, file, 7)
+        .into_iter()
+        .map(Result::unwrap);
+    records
+        .map(|record| FileRecord { line: 0, ..record })
+        .collect()
+}
+
+/// The lines are what kcat 1.7.1 prints.
+#[test]
+fn kcat_keeps_every_byte() {
+    let line = |ts: i64, rest: &[u8]| {
+        let first = format!(
+            r#"{{"topic":"t","partition":2,"offset":0,"tstype":"create","ts":{ts},"broker":3,"#
+        );
+        [first.as_bytes(), rest, b"}\n"].concat()
+    };
+    let file = [
+        line(1_700_000_000_000, r#""headers":["a","1","a",null,"b",""],"key":"k","payload":"grün \"x\"\n""#.as_bytes()),
+        line(30_000, b"\"headers\":[\"h\",\"\xff\\u0000\"],\"key\":null,\"payload\":\"\\u0000\xef\x9e\x80\xe2\x82\""),
+        line(-1, br#""key":"","payload":null"#),
+        line(100_000_000, br#""key":"e","payload":"""#),
+    ];
+    let headers: [(_, Bytes<'_>); 3] = [("a", Some(b"1")), ("a", None), ("b", Some(b""))];
+    let expected = [
+        record(
+            Some(b"k"),
+            Some("grün \"x\"\n".as_bytes()),
+            &headers,
+            1_700_000_000_000,
+        ),
+        record(
+            None,
+            Some(b"\0\xef\x9e\x80\xe2\x82"),
+            &[("h", Some(b"\xff\0"))],
+            30_000,
+        ),
+        record(Some(b""), None, &[], -1),
+        record(Some(b"e"), Some(b""), &[], 100_000_000),
+    ];
+    for name in ["dump.jsonl", "dump.json", "standard input"] {
+        assert_eq!(records_of("kcat", name, file.concat()), expected);
+    }
+    // Headers first appear after the sample.
+    let late = [file[3].repeat(3_000), file[1].clone()].concat();
+    assert_eq!(records_of("kcat", "dump.jsonl", late)[3_000], expected[1]);
+}
+
+#[test]
+fn rpk_leaves_out_what_is_null() {
+    let tombstone = "{\n  \"topic\": \"t\",\n  \"key\": \"k0\",\n  \"timestamp\": 30000,\n  \"partition\": 2,\n  \"offset\": 0\n}\n";
+    let with_value = |value: &str| {
+        format!(
+            r#"{{"topic":"t","value":"{value}","headers":[{{"key":"h","value":"x"}}],"timestamp":1700000000000,"partition":2,"offset":1}}"#
+        )
+    };
+    let expected =
+        |value: &[u8]| record(None, Some(value), &[("h", Some(b"x"))], 1_700_000_000_000);
+    let deleted = record(Some(b"k0"), None, &[], 30_000);
+    assert_eq!(
+        records_of("rpk", "d.json", tombstone),
+        std::slice::from_ref(&deleted)
+    );
+    let file = tombstone.to_owned() + &with_value(r#"{\"a\": \"\u003c\"}"#);
+    assert_eq!(
+        records_of("rpk", "d.json", file),
+        [deleted, expected(br#"{"a": "<"}"#)]
+    );
+    let long = "x".repeat(SAMPLE_BYTES);
+    assert!(records_of("rpk", "d.json", with_value(&long)) == [expected(long.as_bytes())]);
+}
+
+#[test]
+fn kaf_has_two_formats() {
+    let json = r#"{"headers":[{"Key":"aA==","Value":"/wA="},{"Key":"bg==","Value":null}],"key":17,"offset":0,"partition":2,"payload":{"a":1},"timestamp":"2023-11-14T23:13:20.12+01:00"}
+{"key":"","offset":1,"partition":2,"payload":"","timestamp":"2023-11-14T22:13:20Z"}
+"#;
+    let headers: [(_, Bytes<'_>); 2] = [("h", Some(b"\xff\0")), ("n", None)];
+    let expected = [
+        record(
+            Some(b"17"),
+            Some(br#"{"a":1}"#),
+            &headers,
+            1_700_000_000_120,
+        ),
+        record(None, None, &[], 1_700_000_000_000),
+    ];
+    assert_eq!(records_of("kaf", "d.jsonl", json), expected);
+    let each_row = r#"{"topic":"t","partition":2,"offset":0,"timestamp":"2023-11-14T22:13:20Z","headers":[{"key":"h","value":"x"}],"key":"","payload":"v"}"#;
+    let expected = record(None, Some(b"v"), &[("h", Some(b"x"))], 1_700_000_000_000);
+    assert_eq!(records_of("kaf", "d.jsonl", each_row), [expected]);
+}
+
+#[test]
+fn redpanda_console_wraps_keys_values_and_headers() {
+    let message = |headers: &str, key: &str, value: &str| {
+        format!(
+            r#"{{"partitionID":2,"offset":0,"timestamp":5,"compression":"uncompressed","isTransactional":false,"headers":[{headers}],"key":{key},"value":{value}}}"#
+        )
+    };
+    let null = r#"{"payload":"","encoding":"null","isPayloadNull":true,"schemaId":0,"size":0}"#;
+    let messages = [
+        message(
+            r#"{"key":"h","value":{"payload":"v","encoding":"text"}}"#,
+            r#"{"payload":"k1","encoding":"text"}"#,
+            r#"{"payload":{"a":1},"encoding":"json"}"#,
+        ),
+        message(
+            r#"{"key":"h","value":{"payload":"\"v\"","encoding":"text","size":1}}"#,
+            null,
+            r#"{"payload":{"a":1},"rawPayload":"AAE=","encoding":"avro"}"#,
+        ),
+        message(
+            "",
+            r#"{"payload":17,"encoding":"text","isPayloadNull":false,"size":2}"#,
+            null,
+        ),
+    ];
+    let expected = [
+        record(Some(b"k1"), Some(br#"{"a":1}"#), &[("h", Some(b"v"))], 5),
+        record(None, Some(b"\0\x01"), &[("h", Some(b"v"))], 5),
+        record(Some(b"17"), None, &[], 5),
+    ];
+    let file = format!("[{}]", messages.join(","));
+    assert_eq!(records_of("Console", "messages.json", file), expected);
+
+    let decoded = message("", null, r#"{"payload":{"a":1},"encoding":"avro"}"#);
+    let wrong = sampled("messages.json", format!("[{decoded}]")).wrong;
+    assert!(wrong.unwrap().remedy.contains("Include raw data"));
+
+    let too_large = message(
+        "",
+        null,
+        r#"{"payload":"","rawPayload":"","encoding":"text","size":2000000}"#,
+    );
+    let wrong = sampled("messages.json", format!("[{too_large}]")).wrong;
+    assert!(wrong.unwrap().why.contains("left out these 2000000 bytes"));
+
+    let table = "timestamp,partitionID,offset,key,value,keySize,valueSize,compression,isTransactional\n5,2,0,k1,v,2,1,gzip,false";
+    let expected = record(Some(b"k1"), Some(b"v"), &[], 5);
+    assert_eq!(records_of("Console", "messages.csv", table), [expected]);
+}

@@ -1,0 +1,274 @@
+//! A guess never drops or changes data silently, and in doubt the data is kept.
+
+use super::*;
+
+/// Everything that the user is told about a file.
+fn notes(sample: &Sample) -> String {
+    [&sample.notes[..], &sample.left_out].concat().join(" ")
+}
+
+/// All records of a file that may be longer than its sample.
+fn read_all(name: &str, file: &str) -> Vec<FileRecord> {
+    let beginning = &file.as_bytes()[..file.len().min(SAMPLE_BYTES)];
+    let is_whole = file.len() <= SAMPLE_BYTES;
+    let sample = sample(name, beginning, is_whole, &FileReading::default()).unwrap();
+    let records = read(&sample.reading, file.as_bytes(), 70_000).into_iter();
+    records.map(Result::unwrap).collect()
+}
+
+fn header(name: &str, value: &str) -> (Vec<u8>, Option<Vec<u8>>) {
+    (name.into(), Some(value.into()))
+}
+
+#[test]
+fn topic_and_offset_are_kept_unless_the_file_is_a_dump() {
+    for (name, text, expected) in [
+        (
+            "mqtt.csv",
+            "timestamp,topic,payload\n2024-01-01T00:00:00Z,home/kitchen/temp,21.5\n",
+            r#"null = {"timestamp":"2024-01-01T00:00:00Z","topic":"home/kitchen/temp","payload":"21.5"}"#,
+        ),
+        (
+            "sensor.csv",
+            "id,offset,value\ns1,0.25,21.5\n",
+            r#"s1 = {"id":"s1","offset":"0.25","value":"21.5"}"#,
+        ),
+        (
+            "chat.jsonl",
+            r#"{"id":1,"topic":"sports","message":"hi"}"#,
+            r#"1 = {"id":1,"topic":"sports","message":"hi"}"#,
+        ),
+        (
+            "votes.jsonl",
+            r#"{"topic":"sports","value":3}"#,
+            r#"null = {"topic":"sports","value":3}"#,
+        ),
+    ] {
+        assert_eq!(shown(&sampled(name, text)), [expected]);
+    }
+    let beside = sampled("r.csv", "key,value,topic\na,b,sports\n");
+    assert_eq!(beside.records[0].headers, [header("topic", "sports")]);
+    let dump = sampled("r.csv", "topic,partition,offset,key,value\nt,0,7,a,b\n");
+    assert_eq!(dump.records[0].headers, []);
+    assert!(notes(&dump).contains("without `topic` and `offset`"));
+}
+
+#[test]
+fn a_first_line_is_a_record_or_is_reported_as_the_column_names() {
+    for (name, text) in [
+        (
+            "r.csv",
+            "ORD-1001,widget,n/a\nORD-1002,gadget,5\nORD-1003,gizmo,7\n",
+        ),
+        ("r.txt", "Hello, world\nOrder, 5\nOrder, 6\n"),
+    ] {
+        assert_eq!(
+            notes(&sampled(name, text)),
+            "Line 1 is read as the names of the columns."
+        );
+    }
+    let printed =
+        "k1\t{\"a\":1,\"b\":\"x\"}\nk2\t{\"a\":2,\"b\":\"y\"}\nk3\t{\"a\":3,\"b\":\"z\"}\n";
+    let records = shown(&sampled("console-consumer.tsv", printed));
+    let first = r#"null = {"column_1":"k1","column_2":"{\"a\":1,\"b\":\"x\"}"}"#;
+    assert_eq!((records.len(), &*records[0]), (3, first));
+}
+
+#[test]
+fn column_names_with_a_gap_are_not_given_up_for_a_record_below_them() {
+    for (text, first) in [
+        (
+            ",name,score\nr1,ann,NA\nr2,bob,5\nr3,cy,6\n",
+            r#"null = {"column_1":"r1","name":"ann","score":"NA"}"#,
+        ),
+        (
+            "name,,score\nann,x,absent\nbob,y,5\ncy,z,6\n",
+            r#"null = {"name":"ann","column_2":"x","score":"absent"}"#,
+        ),
+    ] {
+        let records = shown(&sampled("r.csv", text));
+        assert_eq!((records.len(), &*records[0]), (3, first));
+    }
+}
+
+#[test]
+fn stray_quotes_between_tabs_do_not_join_rows() {
+    let rows = "3\t\"Unclosed title\t2001\n4\tPlain\t2002\n5\tSize 12\"\t2003\n6\tEnd\t2004\n";
+    let plain = "1\tPlain\t1999\n";
+    let found = sampled("r.tsv", format!("id\ttitle\tyear\n{plain}{rows}"));
+    let expected = [
+        r#"1 = {"id":"1","title":"Plain","year":"1999"}"#,
+        r#"3 = {"id":"3","title":"\"Unclosed title","year":"2001"}"#,
+        r#"4 = {"id":"4","title":"Plain","year":"2002"}"#,
+        r#"5 = {"id":"5","title":"Size 12\"","year":"2003"}"#,
+        r#"6 = {"id":"6","title":"End","year":"2004"}"#,
+    ];
+    assert_eq!(shown(&found), expected);
+    assert!(notes(&found).starts_with("A quote in line 3 is read as text"));
+    let late = format!("id\ttitle\tyear\n{}{rows}", plain.repeat(30_000));
+    assert_eq!(read_all("r.tsv", &late).len(), 30_004);
+
+    let quoted = sampled("r.tsv", "key\tvalue\na\t\"one\n\ttwo\"\n");
+    assert_eq!(shown(&quoted), ["a = one\n\ttwo"]);
+    let commas = sampled(
+        "r.csv",
+        format!("id,title,year\n{}", rows.replace('\t', ",")),
+    );
+    assert_eq!(commas.records.len(), 2);
+    assert!(notes(&commas).starts_with("A quote in line 2 joins lines"));
+}
+
+#[test]
+fn an_empty_object_is_a_value_and_no_tombstone() {
+    for (text, last) in [
+        ("{\"id\":1,\"a\":1}\n{}\n", "null = {}"),
+        ("{}\n", "null = {}"),
+        ("{\"key\":\"a\",\"value\":1}\n{}\n", "null = {}"),
+        ("{\"key\":\"a\",\"qty\":1}\n{\"key\":\"b\"}\n", "b = {}"),
+        ("{\"key\":\"a\",\"value\":1}\n{\"key\":\"b\"}\n", "b = null"),
+    ] {
+        assert_eq!(shown(&sampled("r.jsonl", text)).last().unwrap(), last);
+    }
+}
+
+#[test]
+fn only_an_apostrophe_that_klar_would_have_written_is_taken_off() {
+    let foreign = sampled("r.csv", "key,value,sig_base64\n'a,'tis,aGk=\nb,'=1,aGk=\n");
+    assert_eq!(shown(&foreign), ["'a = 'tis", "b = '=1"]);
+    let edited = sampled("r.csv", "key,value,value_base64\na,'tis,\nb,'=1,\n");
+    assert_eq!(shown(&edited), ["a = 'tis", "b = =1"]);
+}
+
+#[test]
+fn a_line_of_json_in_a_text_file_is_one_record_however_long() {
+    let line = format!(
+        "[{}]",
+        vec![r#"{"id": 1, "note": "some words of text, and some more words"}"#; 5_000].join(", ")
+    );
+    assert!(line.len() > SAMPLE_BYTES);
+    let records = read_all("r.txt", &format!("{line}\n"));
+    assert_eq!(records.len(), 1);
+    assert!(records[0].value.as_deref() == Some(line.as_bytes()));
+}
+
+#[test]
+fn a_stray_zero_byte_does_not_make_a_file_utf_16() {
+    assert_eq!(
+        shown(&sampled("r.txt", "a\0b\nc\n")),
+        ["null = a\0b", "null = c"]
+    );
+    let wide = sampled("r.txt", "a\0b\0\n\0");
+    assert_eq!(shown(&wide), ["null = ab"]);
+    assert!(notes(&wide).contains("utf-16le"));
+}
+
+#[test]
+fn the_row_that_the_sample_cuts_does_not_decide_the_separator() {
+    let row = "17,BER|OSL,Ann Lee,paid by card at the counter,4711\n";
+    // The cut falls on each byte of a row.
+    for shift in 0..row.len() {
+        let names = format!("id,route,customer,comment,amount{}\n", "s".repeat(shift));
+        let found = sampled("r.csv", names + &row.repeat(1_500));
+        assert_eq!(found.reading.separator, Some(','), "{shift}");
+    }
+    let file = format!("id,route,customer,comment,amount\n{}", row.repeat(1_500));
+    let records = read_all("r.csv", &file);
+    assert_eq!(records.len(), 1_500);
+    assert!(
+        records
+            .iter()
+            .all(|record| record.key.as_deref() == Some(b"17"))
+    );
+    let tie = sampled("r.csv", row.repeat(3));
+    assert!(notes(&tie).contains("commas would fit as well"));
+}
+
+#[test]
+fn numbers_that_are_no_plausible_times_stay_in_the_record() {
+    for (name, text, expected) in [
+        (
+            "r.csv",
+            "date,value\n2019,5\n",
+            r#"null = {"date":"2019","value":"5"}"#,
+        ),
+        (
+            "r.csv",
+            "time,value\n0,1.5\n",
+            r#"null = {"time":"0","value":"1.5"}"#,
+        ),
+        (
+            "r.csv",
+            "time,value\n0.5,1.5\n",
+            r#"null = {"time":"0.5","value":"1.5"}"#,
+        ),
+        (
+            "r.csv",
+            "id,timestamp,v\n1,202401311200,a\n",
+            r#"1 = {"id":"1","timestamp":"202401311200","v":"a"}"#,
+        ),
+        (
+            "r.csv",
+            "timestamp,value\n20240131120000,a\n",
+            r#"null = {"timestamp":"20240131120000","value":"a"}"#,
+        ),
+        (
+            "r.jsonl",
+            r#"{"timestamp":0,"value":1.5}"#,
+            r#"null = {"timestamp":0,"value":1.5}"#,
+        ),
+    ] {
+        let found = sampled(name, text);
+        assert_eq!(shown(&found), [expected]);
+        assert_eq!(found.records[0].timestamp_ms, None, "{text}");
+    }
+    let beside = &sampled("r.csv", "key,value,date\na,b,2019\n").records[0];
+    assert_eq!(
+        (&beside.headers[..], beside.timestamp_ms),
+        (&[header("date", "2019")][..], None)
+    );
+}
+
+#[test]
+fn only_a_label_such_as_total_makes_a_row_of_totals() {
+    let with_last = |name: &str| {
+        sampled(
+            "r.csv",
+            format!("name,state,visitors\nYosemite,CA,100\nZion,UT,90\n{name},,80\n"),
+        )
+    };
+    for (name, records) in [
+        ("Grand Canyon", 3),
+        ("Total Recall", 3),
+        ("Sum 41", 3),
+        ("Grand Total", 2),
+        ("TOTAL:", 2),
+    ] {
+        assert_eq!(with_last(name).records.len(), records, "{name}");
+    }
+    assert_eq!(
+        with_last("Total (2 rows)").left_out,
+        ["Line 4 reads like totals, but becomes a record."]
+    );
+}
+
+#[test]
+fn a_row_that_repeats_the_column_names_is_reported() {
+    let found = sampled("r.csv", "key,value\na,b\nkey,value\nc,d\n");
+    assert_eq!(
+        notes(&found),
+        "Line 3 repeats the column names and is left out."
+    );
+}
+
+#[test]
+fn a_column_of_ambiguous_dates_can_be_kept_as_text() {
+    let options = ReadOptions {
+        columns: vec![("date".to_owned(), ColumnUse::Member)],
+        ..ReadOptions::default()
+    };
+    let found = options.sample("r.csv", b"id,date\n1,01/02/2024\n", true);
+    assert_eq!(
+        shown(&found.unwrap()),
+        [r#"1 = {"id":"1","date":"01/02/2024"}"#]
+    );
+}
