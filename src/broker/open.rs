@@ -155,8 +155,10 @@ impl Broker {
             changed: 1,
             shown: Shown::at_start(now),
         };
-        let is_on_disk = broker.node.config.durability != Durability::Memory;
-        broker.transactions.recovery = EpochRecovery::new(is_on_disk && !clean);
+        let node = &mut broker.node;
+        let may_have_lost = !clean && node.config.durability != Durability::Memory;
+        broker.transactions.recovery =
+            EpochRecovery::open(&mut *node.disk, &node.dir, may_have_lost);
         broker.note_unsound(unfinished, found.broken);
         broker.begin(now);
         broker.tell_of_start(clean, fresh);

@@ -71,10 +71,8 @@ impl Broker {
     /// The brokers could not run for so long, which must count against none of them, nor against an election or a group
     /// member. Call it before the first input after the stall.
     pub fn on_stall(&mut self, now: Time, stalled_us: u64) {
-        self.control.quorum.postpone_deadlines(now, stalled_us);
-        if let Some(controller) = self.control.controller_mut() {
-            controller.sessions.postpone_deadlines(stalled_us);
-        }
+        self.control.postpone_deadlines(now, stalled_us);
+        self.transactions.recovery.postpone_deadlines(stalled_us);
         self.node.peers.postpone_deadlines(stalled_us);
         self.replicas.postpone_deadlines(now, stalled_us);
         self.groups.postpone_deadlines(stalled_us);
@@ -210,6 +208,7 @@ impl Broker {
         let failed = self
             .replicas
             .close_clean(&mut self.node, &mut states, failed);
+        let failed = failed.or_else(|| self.save_epoch_recovery().err());
         let marked = match failed {
             None => self
                 .node

@@ -17,8 +17,10 @@ use crate::inspect::EventKind;
 const INTERVAL_US: u64 = 50_000;
 /// A thread that wakes no later than this is on time.
 const TOLERATED_US: u64 = 20_000;
-/// One part in so many of another thread's stall still counts against its broker, so a thread that hangs for good is fenced.
+/// One part in so many of the other threads' stalls still counts, so a dead broker is detected however often they stall.
 const COUNTED_SHARE: u64 = 20;
+/// The others wait for no more than this of one stall, so a thread that hangs for good is fenced about as late as in Kafka.
+const MAX_SHARED_STALL_US: u64 = 10_000_000;
 /// Stalls are passed to the broker once they add up to this, because postponing visits every partition and group member.
 const REPORTED_FROM_US: u64 = 50_000;
 /// A busy broker reads the other threads' state at most this often.
@@ -45,7 +47,7 @@ pub struct StallBoard {
 struct ThreadSlot {
     /// When the thread should wake next, or [`UNUSED`].
     due_us: AtomicI64,
-    /// The sum of the finished stalls of all threads that have used this slot.
+    /// The sum of the finished stalls of all threads that have used this slot, each up to [`MAX_SHARED_STALL_US`].
     stalled_us: AtomicU64,
 }
 
@@ -54,6 +56,8 @@ struct ThreadSlot {
 pub struct StallWatch {
     board: Arc<StallBoard>,
     own_slot: Cell<Option<usize>>,
+    /// The whole length of this thread's finished stalls.
+    own_stalled_us: Cell<u64>,
     /// Each slot's stalled time when it was last read.
     read_us: RefCell<Vec<u64>>,
     read_at: Cell<Time>,
@@ -88,13 +92,14 @@ impl ThreadSlot {
     fn total_stalled_us(&self, now: Time) -> u64 {
         // `replace_due` writes in the opposite order, so a stall that ends meanwhile is never counted twice.
         let finished_us = self.stalled_us.load(SeqCst);
-        finished_us + stall_us(now, self.due_us.load(SeqCst))
+        finished_us + stall_us(now, self.due_us.load(SeqCst)).min(MAX_SHARED_STALL_US)
     }
 
     /// Ends the current interval, and returns for how long it was stalled.
     fn replace_due(&self, now: Time, due_us: i64) -> u64 {
         let stalled_us = stall_us(now, self.due_us.swap(due_us, SeqCst));
-        self.stalled_us.fetch_add(stalled_us, SeqCst);
+        self.stalled_us
+            .fetch_add(stalled_us.min(MAX_SHARED_STALL_US), SeqCst);
         stalled_us
     }
 }
@@ -110,6 +115,7 @@ impl StallWatch {
         StallWatch {
             board,
             own_slot: Cell::new(None),
+            own_stalled_us: Cell::new(0),
             read_us: RefCell::default(),
             read_at: Cell::default(),
             unreported_us: Cell::new(0),
@@ -127,8 +133,17 @@ impl StallWatch {
         };
         let slots = &self.board.slots;
         self.own_slot.set(slots.iter().position(claim));
-        let totals = slots.iter().map(|slot| slot.total_stalled_us(now));
+        let totals = (0..slots.len()).map(|index| self.total_stalled_us(now, index));
         self.read_us.replace(totals.collect());
+    }
+
+    fn total_stalled_us(&self, now: Time, index: usize) -> u64 {
+        let slot = &self.board.slots[index];
+        if self.own_slot.get() == Some(index) {
+            self.own_stalled_us.get() + stall_us(now, slot.due_us.load(SeqCst))
+        } else {
+            slot.total_stalled_us(now)
+        }
     }
 
     /// From now on this thread is silent on purpose.
@@ -152,6 +167,7 @@ impl StallWatch {
         if stalled_us == 0 {
             return None;
         }
+        self.own_stalled_us.update(|before| before + stalled_us);
         let mut recent = self.recent.get();
         if now.since_us(recent.since) > OVERLOAD_WINDOW_US {
             recent = RecentStalls {
@@ -181,8 +197,8 @@ impl StallWatch {
         let mut read_us = self.read_us.borrow_mut();
         // Threads usually stall together, so the longest stall counts and not their sum.
         let mut longest_us = 0;
-        for (index, (slot, read_us)) in self.board.slots.iter().zip(&mut *read_us).enumerate() {
-            let new_us = slot.total_stalled_us(now).saturating_sub(*read_us);
+        for (index, read_us) in read_us.iter_mut().enumerate() {
+            let new_us = self.total_stalled_us(now, index).saturating_sub(*read_us);
             *read_us += new_us;
             let counted_us = if index == own {
                 0
@@ -237,6 +253,12 @@ mod tests {
     fn most_of_another_threads_stall_is_given_while_it_lasts() {
         let [running, _starved] = two_threads();
         assert_eq!(run_until(&running, at(1_050)), 950);
+    }
+
+    #[test]
+    fn a_thread_that_hangs_for_good_delays_the_others_once() {
+        let [running, _hung] = two_threads();
+        assert_eq!(run_until(&running, at(600_000)), 9_500);
     }
 
     #[test]

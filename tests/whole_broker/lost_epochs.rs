@@ -131,6 +131,28 @@ fn the_raised_epoch_survives_a_clean_restart() {
 }
 
 #[test]
+fn a_clean_stop_before_the_check_leaves_it_to_the_next_start() {
+    let has_file = |cluster: &Cluster| {
+        let paths = cluster.disk(BrokerId(1)).paths();
+        paths
+            .iter()
+            .any(|path| path.ends_with("producer-epochs-unchecked"))
+    };
+    let mut cut = PowerCut::after(3, 1);
+    cut.restart();
+    for &id in &cut.brokers {
+        cut.cluster.with(id, |broker, now| broker.stop_clean(now));
+        cut.cluster.kill(id);
+    }
+    assert!(has_file(&cut.cluster));
+    for &id in &cut.brokers {
+        cut.cluster.start(id);
+    }
+    let producer = cut.cluster.new_producer();
+    assert_eq!(producer, (cut.survivor.0, cut.survivor.1 + 2));
+}
+
+#[test]
 fn a_producer_whose_transaction_was_lost_cannot_commit_it() {
     let mut cut = PowerCut::after(1, 1);
     cut.restart();

@@ -210,6 +210,17 @@ impl Control {
         }
     }
 
+    /// Gives brokers, voters and preferred leaders so much more time.
+    pub fn postpone_deadlines(&mut self, now: Time, by_us: u64) {
+        self.quorum.postpone_deadlines(now, by_us);
+        if let Some(controller) = &mut self.controller {
+            controller.sessions.postpone_deadlines(by_us);
+        }
+        if let Some(startup) = &mut self.startup {
+            startup.deadline = startup.deadline.map(|deadline| deadline.plus_us(by_us));
+        }
+    }
+
     /// What decisions about metadata may read.
     pub fn facts<'a>(&'a self, node: &'a Node) -> Facts<'a> {
         let controller = self.controller.as_ref();

@@ -2,7 +2,7 @@
 //!
 //! Brokers register one after the other, and each registration takes its broker out of the ISRs, so one broker ends up leading
 //! everything. Apache Kafka leaves it so until its next check for imbalance. Here the controller elects each preferred leader
-//! as soon as it is in sync again, and the cluster is not ready before that.
+//! as soon as it is in sync again, and the cluster waits a few seconds for that before it is ready.
 
 use super::Control;
 use crate::broker::Broker;
@@ -23,7 +23,7 @@ pub(in crate::broker) struct ClusterStartup {
     /// The metadata that was last looked at.
     checked: Option<Offset>,
     /// Set once all brokers are back.
-    deadline: Option<Time>,
+    pub(super) deadline: Option<Time>,
 }
 
 impl ClusterStartup {
@@ -68,6 +68,9 @@ impl Broker {
         let Some(startup) = &mut self.control.startup else {
             return;
         };
+        // An uncommitted end of the log may be truncated, and the new registrations take its place.
+        let log_end = self.control.metadata_log.log().log_end();
+        startup.log_end_at_start = startup.log_end_at_start.min(log_end);
         let is_late = startup.deadline.is_some_and(|deadline| deadline <= now);
         let applied = Some(self.control.applied);
         let is_unchanged = std::mem::replace(&mut startup.checked, applied) == applied;

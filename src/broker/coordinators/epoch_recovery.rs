@@ -6,6 +6,7 @@
 //! loads a transactional id, and moves every id past the epochs that they have seen. Where nothing was lost, nothing changes.
 //!
 //! InitProducerId waits for that. If a partition stays offline, a new producer gets a new producer id, which no partition can know.
+//! A clean stop before the check is complete leaves a file, so that the next run checks again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,12 +15,15 @@ use crate::broker::effect::PeerLane;
 use crate::broker::peers::Purpose;
 use crate::ids::{BrokerId, PartitionIndex, ProducerEpoch, ProducerId, Time};
 use crate::metadata::Image;
-use crate::txn::{Target, Turn};
+use crate::storage::{BrokerDir, Disk};
+use crate::txn::{STATE_TOPIC, Target, Turn};
 use crate::wire::Reader;
 use crate::wire::messages::describe_producers::{
     DescribeProducersRequest, DescribeProducersResponse, TopicRequest,
 };
 
+/// Has no content.
+const UNCHECKED_FILE: &str = "producer-epochs-unchecked";
 const VERSION: i16 = 0;
 const MAX_PARTITIONS_PER_REQUEST: usize = 1_000;
 /// How often replicas are asked that have not reported yet.
@@ -32,6 +36,8 @@ const MAX_WAIT_MS: i64 = 2_000;
 pub(in crate::broker) struct EpochRecovery {
     /// The last run did not stop cleanly, and no replica was asked yet.
     is_needed: bool,
+    /// The last run left [`UNCHECKED_FILE`].
+    has_file: bool,
     /// Partitions that are not fully known, each with the replicas that have reported.
     pending: BTreeMap<Target, BTreeSet<BrokerId>>,
     retry_at: Time,
@@ -52,11 +58,22 @@ pub(in crate::broker) enum EpochSafety {
 }
 
 impl EpochRecovery {
-    pub fn new(may_have_lost_records: bool) -> EpochRecovery {
+    pub fn open(
+        disk: &mut dyn Disk,
+        dir: &BrokerDir,
+        may_have_lost_records: bool,
+    ) -> EpochRecovery {
+        let has_file = !matches!(dir.read_file(disk, UNCHECKED_FILE), Ok(None));
         EpochRecovery {
-            is_needed: may_have_lost_records,
+            is_needed: may_have_lost_records || has_file,
+            has_file,
             ..EpochRecovery::default()
         }
+    }
+
+    /// Lets InitProducerId wait so much longer for the replicas.
+    pub fn postpone_deadlines(&mut self, by_us: u64) {
+        self.wait_until = self.wait_until.plus_us(by_us);
     }
 
     pub fn safety(&self, now: Time) -> EpochSafety {
@@ -123,6 +140,23 @@ fn request_of(targets: &[Target]) -> DescribeProducersRequest {
 }
 
 impl Broker {
+    /// Call it before a stop is marked as clean.
+    pub(in crate::broker) fn save_epoch_recovery(&mut self) -> Result<(), String> {
+        let (recovery, node) = (&self.transactions.recovery, &mut self.node);
+        let may_have_ids =
+            !self.control.has_joined() || node.image.topic_named(STATE_TOPIC).is_some();
+        let is_under_way = !recovery.pending.is_empty() || !recovery.unchecked.is_empty();
+        if is_under_way || recovery.is_needed && may_have_ids {
+            let written = node.dir.write_file(&mut *node.disk, UNCHECKED_FILE, &[]);
+            return written.map_err(|error| error.to_string());
+        }
+        if recovery.has_file {
+            // If it stays, the next run checks once more.
+            let _ = node.disk.remove(&node.dir.path().join(UNCHECKED_FILE));
+        }
+        Ok(())
+    }
+
     /// Asks the replicas that are due, and writes down the epochs that were lost.
     pub(super) fn recover_epochs(&mut self, now: Time) {
         let recovery = &mut self.transactions.recovery;
