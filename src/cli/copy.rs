@@ -92,7 +92,7 @@ pub struct CopyArguments {
     /// Replicas of the created topics [default: as on the source, at least the target's default]
     #[arg(long, value_name = "N", value_parser = value_parser!(i16).range(1..))]
     replication_factor: Option<i16>,
-    /// The codec of the batches that are written: none, gzip, snappy, lz4 or zstd [default: lz4, and zstd for a record above max.message.bytes]
+    /// The codec of the batches that are written: none, gzip, snappy, lz4 or zstd. A record that stays above max.message.bytes gets zstd [default: lz4]
     #[arg(long, value_name = "CODEC", value_parser = word::<Compression>)]
     compression: Option<Compression>,
     /// Write at most N records a second

@@ -145,7 +145,7 @@ impl Environment {
             }
             Some(text) => match text.trim().parse() {
                 Ok(port) => Ok(Some(port)),
-                Err(_) => Err(format!("{variable}: {text} is no port")),
+                Err(_) => Err(format!("{variable}: {text} is not a port number")),
             },
             None => Ok(None),
         }
@@ -239,7 +239,7 @@ impl Environment {
         }
         for (reason, variables) in &self.ignored {
             let why = match reason {
-                IgnoreReason::Unknown => "are no broker configurations of Apache Kafka 4.4",
+                IgnoreReason::Unknown => "are not broker configurations of Apache Kafka 4.4",
                 IgnoreReason::Empty => "are empty",
                 IgnoreReason::OtherVariable => "another variable overrides",
                 IgnoreReason::Overridden => "the command line or the start file overrides",

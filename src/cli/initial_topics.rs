@@ -23,7 +23,8 @@ pub fn parse(text: &str, separators: &str) -> Result<Vec<InitialTopic>, String> 
     let separators = separators.replace("\\n", "\n");
     let entries = text.split(|c| separators.contains(c)).map(str::trim);
     let read = |entry| {
-        parse_entry(entry).ok_or_else(|| format!("{CREATE_TOPICS}: {entry} is no topic; {SYNTAX}"))
+        parse_entry(entry)
+            .ok_or_else(|| format!("{CREATE_TOPICS}: cannot read the entry {entry}; {SYNTAX}"))
     };
     entries.filter(|one| !one.is_empty()).map(read).collect()
 }
@@ -113,7 +114,7 @@ mod tests {
     fn a_malformed_entry_is_named() {
         for entry in [":1:1", "a:x:1", "a:0:1", "a:1:99999", "a:1:1:compact --x"] {
             let error = parse(&format!("fine:1:1,{entry}"), ",").unwrap_err();
-            let expected = format!("KAFKA_CREATE_TOPICS: {entry} is no topic");
+            let expected = format!("KAFKA_CREATE_TOPICS: cannot read the entry {entry}; ");
             assert!(error.starts_with(&expected), "{error}");
         }
     }

@@ -22,7 +22,7 @@ pub use admin::{
     AbortAnswer, AbortRequest, Admin, AdminAnswer, AdminRequest, ConfigEntry, OperationId, Placed,
     Placement, TransactionAdmin,
 };
-pub(crate) use admin::{Call, Caller};
+pub(crate) use admin::{Call, Caller, TOPIC_RESOURCE};
 pub use cluster_view::{ClusterView, PartitionView, TopicView};
 pub(crate) use consumer::aborted;
 pub use consumer::{

@@ -97,7 +97,7 @@ pub(crate) struct Advertise {
     pub port: u16,
 }
 
-/// What the program adds to a [`ClusterConfig`].
+/// What the command line adds to a [`ClusterConfig`].
 #[derive(Debug, Clone, Default)]
 pub(crate) struct StartExtras {
     pub advertise: Option<Advertise>,
@@ -194,7 +194,7 @@ impl Cluster {
         start::start(config, PortChoice::Last, &StartExtras::default())
     }
 
-    /// As one of the two above, with what only the program can ask for.
+    /// As one of the two above, with what only the command line can ask for.
     pub(crate) fn start_with(
         config: ClusterConfig,
         ports: PortChoice,

@@ -11,9 +11,11 @@ use crate::inspect::{
     Cell, CellKind, KEY_BYTES, KeyStart, LANE_KEYS, Lane, TransactionOutcome, TransactionSpan,
     count_keys,
 };
-use crate::wire::records::{
-    BatchView, Codec, ControlType, MAX_DECOMPRESSED_BYTES, RecordSummary, murmur2,
-};
+use crate::wire::records::{BatchView, Codec, ControlType, RecordSummary, murmur2};
+
+/// A lane decompresses at most this much of one batch, because a broker's thread does the work. Records beyond it get no
+/// cells, like those that cannot be read.
+const LANE_BATCH_BYTES: usize = 40 * 1024 * 1024;
 
 /// A batch that cannot be read is charged this many bytes beyond its records, which its decoder may have produced.
 const FAILED_BATCH_BYTES: usize = 4 * 1024 * 1024;
@@ -135,7 +137,7 @@ impl Window {
 
     /// Makes cells of a batch's records; the bytes that took.
     fn take_cells(&mut self, batch: &BatchView<'_>, wanted: Range<Offset>) -> usize {
-        let Ok(mut records) = batch.records(MAX_DECOMPRESSED_BYTES) else {
+        let Ok(mut records) = batch.records(LANE_BATCH_BYTES) else {
             return FAILED_BATCH_BYTES;
         };
         let failed_bytes = loop {

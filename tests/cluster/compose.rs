@@ -117,11 +117,11 @@ fn a_new_directory_takes_the_cluster_id_and_an_old_one_keeps_its_own() {
 #[test]
 fn the_log_names_every_variable_without_effect_and_no_value() {
     let ignored = [
-        ("KAFKA_HEAP_OPTS", "a-secret", "no broker configurations"),
+        ("KAFKA_HEAP_OPTS", "a-secret", "not broker configurations"),
         (
             "KAFKA_CFG_ZOOKEEPER_CONNECT",
             "a-secret",
-            "no broker configurations",
+            "not broker configurations",
         ),
         ("KAFKA_SSL_KEY_PASSWORD", "a-secret", "klar has no TLS"),
         ("KAFKA_LOG_DIRS", "/a-secret", "--data-dir decides"),

@@ -261,6 +261,27 @@ fn lanes_of_bombs_are_unpacked_a_few_per_picture_until_they_are_whole() {
 }
 
 #[test]
+fn a_lane_passes_over_a_very_large_record_that_the_record_view_shows() {
+    let mut rig = Rig::new();
+    rig.create("t", 1, &[]);
+    let connection = rig.connect();
+    let bomb = bomb(&rig, 41 << 20);
+    assert_eq!(rig.produce_bytes(connection, "t", 0, bomb).0, 0);
+    rig.produce("t", 0, &["small"]);
+    let mut focus = lanes("t", &[(0, 0, 100)]);
+    focus.record = Some(RecordFocus {
+        topic: "t".to_owned(),
+        partition: PartitionIndex(0),
+        offset: Offset(0),
+    });
+    let snapshot = rig.broker.picture(rig.now, &focus);
+    let cells = snapshot.lanes[0].cells.iter();
+    assert_eq!(cells.map(|cell| cell.offset.0).collect::<Vec<_>>(), [1]);
+    let record = snapshot.record.as_deref();
+    assert!(matches!(record, Some(RecordAnswer::Found(_))));
+}
+
+#[test]
 fn a_segment_of_bombs_is_listed_without_unpacking_them_all() {
     let mut rig = Rig::new();
     rig.create("t", 1, &[]);

@@ -208,6 +208,23 @@ fn a_setting_that_is_being_changed_has_the_keyboard_and_counts_as_a_form() {
 }
 
 #[test]
+fn typing_replaces_the_old_value_of_a_setting() {
+    let mut desk = Desk::new();
+    desk.state().open_tab("orders", TopicTab::Config);
+    desk.window.run();
+    desk.window
+        .get_by_label("Change retention.ms")
+        .click_accesskit();
+    desk.window.run();
+    assert_eq!(desk.send(typed("5000")), []);
+    desk.window.run();
+    let field = desk
+        .window
+        .get_by_role_and_label(egui::Role::TextInput, "retention.ms");
+    assert_eq!(field.value().as_deref(), Some("5000"));
+}
+
+#[test]
 fn a_word_typed_after_p_is_the_records_key_however_slow_the_frames_are() {
     for frames in [&["p", "k", "e", "y"][..], &["p", "key"], &["pkey"]] {
         let mut desk = Desk::new();

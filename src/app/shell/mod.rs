@@ -119,7 +119,7 @@ fn middle(
         }
     });
     let view = drawn.response.rect;
-    // A panel that a click has opened in this frame is not drawn yet, and keeps the hands.
+    // A panel that a click has opened in this frame is not drawn yet, and keeps the keyboard.
     if form.is_some() || !scene.state.shows_form_panel() {
         scene.state.hands = Places { view, form }.follow(scene.ctx, scene.state.hands);
     }

@@ -45,7 +45,7 @@ const BY_ID: i16 = 13;
 /// First version with sessions.
 const SESSIONS: i16 = 7;
 /// First version whose clients all keep markers from the application: the reader of kafka-go uses version 10 at most.
-const HIDES_MARKERS: i16 = 11;
+const FIRST_VERSION_SKIPPING_MARKERS: i16 = 11;
 /// First version whose clients understand epochs as the reason for a truncation.
 const DIVERGENCE: i16 = 12;
 /// First version that says who leads instead, and where that broker is (KIP-951).
@@ -149,7 +149,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
         max_bytes: usize::try_from(i64::from(request.max_bytes).min(most)).unwrap_or(0),
         read_committed: request.isolation_level == READ_COMMITTED,
         gap_marker: match asked.version {
-            HIDES_MARKERS.. => GapMarker::AtEnd,
+            FIRST_VERSION_SKIPPING_MARKERS.. => GapMarker::AtEnd,
             _ => GapMarker::BeforeStart,
         },
     };

@@ -10,9 +10,10 @@
 //!
 //! Differs from Apache Kafka: a partition's records have to be exactly one batch, as all of Kafka's clients send them. A
 //! request's batches are decompressed up to 32 MiB in total: beyond that klar trusts their headers. Compacted topics need
-//! every key, so they decompress up to 128 MiB and answer MESSAGE_TOO_LARGE beyond that. For topics with a codec, 32 MiB are compressed again, and the rest is stored as it came. Records
-//! that cannot be decompressed get INVALID_RECORD instead of an internal error, and so does a batch with a delete
-//! horizon, which Kafka accepts. `record_errors` names at most 100 records of a request.
+//! every key, so they decompress up to 128 MiB and answer MESSAGE_TOO_LARGE beyond that. For topics with a codec, 32 MiB
+//! are compressed again, and the rest is stored as it came. Records that cannot be decompressed get INVALID_RECORD
+//! instead of an internal error, and so does a batch with a delete horizon, which Kafka accepts. `record_errors` names at
+//! most 100 records of a request.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -13,7 +13,7 @@ use super::connection::{API_TIMEOUT, ToolConnection, block_on};
 use super::{ToolError, parse_or_exit};
 use crate::cli::options::setting;
 use crate::cli::print::print_line;
-use crate::client::{AdminRequest, Call, CallError};
+use crate::client::{AdminRequest, Call, CallError, TOPIC_RESOURCE};
 use crate::inspect::one_line;
 use crate::wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
@@ -25,8 +25,6 @@ use crate::wire::messages::describe_topic_partitions::{
 };
 use crate::wire::{ApiKey, ErrorCode};
 
-/// The resource type of a topic in DescribeConfigs.
-const TOPIC_RESOURCE: i8 = 2;
 /// The source of a configuration that nobody has set.
 const DEFAULT_CONFIG: i8 = 5;
 /// Partitions of one topic that are described.

@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 pub(crate) use caller::{Call, Caller};
 pub use placement::{Placed, Placement};
+pub(crate) use requests::TOPIC_RESOURCE;
 pub use transactions::{AbortAnswer, AbortRequest, TransactionAdmin};
 
 use super::links::{Answer, Links, Ticket};

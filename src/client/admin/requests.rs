@@ -32,7 +32,7 @@ pub(super) const RETRY_PAUSE_MS: i64 = 100;
 /// First version of DeleteTopics that may name topics by id.
 const FIRST_VERSION_WITH_IDS: i16 = 6;
 /// Kafka's number for the configuration of a topic.
-const TOPIC_RESOURCE: i8 = 2;
+pub(crate) const TOPIC_RESOURCE: i8 = 2;
 /// What Kafka calls the configuration of every broker.
 const ALL_BROKERS: (i8, &str) = (4, "");
 /// Kafka's number for "set this configuration".

@@ -11,7 +11,8 @@ use crate::runtime::Order;
 
 /// Why a superseded record may still be there.
 const LIMIT: &str = "It stops at the first record that is in an open transaction, younger than \
-                     min.compaction.lag.ms, or not yet replicated and synced.";
+                     min.compaction.lag.ms, or not yet replicated and synced. \
+                     The last record of a partition always stays.";
 
 /// What brokers made of it.
 #[derive(Debug)]
@@ -81,7 +82,8 @@ mod tests {
                 vec![Ok(0), refused()],
                 "Compaction found nothing to remove in topic t. \
                  It stops at the first record that is in an open transaction, younger than \
-                 min.compaction.lag.ms, or not yet replicated and synced.",
+                 min.compaction.lag.ms, or not yet replicated and synced. \
+                 The last record of a partition always stays.",
             ),
             (vec![refused()], "there is no topic t"),
             (vec![], "no broker runs"),

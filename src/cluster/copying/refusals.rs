@@ -2,7 +2,7 @@
 
 use super::Job;
 use super::journal::Topic;
-use super::settings::breaks_compaction;
+use super::settings::rule_against_compaction;
 use super::slicing::split_off_ends;
 use crate::client::CallError;
 use crate::cluster::transfers::reading::Spans;
@@ -59,22 +59,36 @@ pub async fn check_compacted(
             "Copy into a topic that is not compacted (--topic-config cleanup.policy=delete).",
         )
     };
-    if plan.rules.contains(&drop_key) || (exists && breaks_compaction(plan)) {
-        obstacles.push(format!(
-            "{place} {compacted}, and the rules remove keys or values. {what_to_do}"
-        ));
+    let harmful_rule = rule_against_compaction(plan);
+    let refused_rule = plan.rules.iter().find(|rule| **rule == drop_key);
+    if let Some(rule) = refused_rule.or(harmful_rule.filter(|_| exists)) {
+        let harm = describe_harm(rule);
+        obstacles.push(format!("{place} {compacted}, and {harm}. {what_to_do}"));
     } else if let Some((partition, offset)) = first_without_key(job, topic).await? {
         let source = topic.from();
         obstacles.push(format!(
             "{place} {compacted} and needs keys, but {source}-{partition} has a record without one at offset \
              {offset}. {what_to_do}"
         ));
-    } else if breaks_compaction(plan) {
+    } else if harmful_rule.is_some() {
         let warning =
             "The rules make keys equal or values null, so compaction may remove these records.";
         topic.forecast.warnings.push(warning.into());
     }
     Ok(())
+}
+
+/// Names a rule that does not go with compaction, and what it would do.
+fn describe_harm(FieldRule { field, change }: &FieldRule) -> String {
+    let (option, effect) = match (change, field) {
+        (FieldChange::Drop, Field::Key(path)) if path.is_empty() => {
+            ("--drop", "removes the keys that it needs")
+        }
+        (FieldChange::Drop, Field::Value(_)) => ("--drop", "turns every record into a tombstone"),
+        (FieldChange::Drop, _) => ("--drop", "can make different keys equal"),
+        _ => ("--replace", "can make different keys equal"),
+    };
+    format!("the rule `{option} {field}` {effect}")
 }
 
 /// Reads the whole slice. A compacted source proves nothing, because it may have had another policy before.

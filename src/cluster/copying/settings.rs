@@ -9,7 +9,7 @@ use super::slicing::offsets_in;
 use crate::client::{Call, CallError, ConfigEntry};
 use crate::cluster::transfers::reading::length;
 use crate::inspect::amounts::counted;
-use crate::inspect::{CopyPlan, Failure, Field, FieldChange, Isolation, TopicForecast};
+use crate::inspect::{CopyPlan, Failure, Field, FieldChange, FieldRule, Isolation, TopicForecast};
 use crate::wire::messages::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse,
 };
@@ -46,9 +46,9 @@ fn replicas(topic: &MetadataResponseTopic) -> i16 {
     first.map_or(1, |partition| partition.replica_nodes.len() as i16)
 }
 
-/// Whether the rules make keys equal or null, or values null: compaction would then remove or refuse records.
-pub fn breaks_compaction(plan: &CopyPlan) -> bool {
-    plan.rules.iter().any(|rule| match &rule.field {
+/// The first rule that makes keys equal or null, or values null: compaction would then remove or refuse records.
+pub fn rule_against_compaction(plan: &CopyPlan) -> Option<&FieldRule> {
+    plan.rules.iter().find(|rule| match &rule.field {
         Field::Key(_) => rule.change != FieldChange::Pseudonym,
         Field::Value(path) => path.is_empty() && rule.change == FieldChange::Drop,
         Field::Header(_) => false,
@@ -245,7 +245,10 @@ fn carried(
         ));
     }
     let compacts = is_compacted(&wanted) || is_compacted(defaults);
-    if compacts && breaks_compaction(plan) && !plan.settings.contains_key(CLEANUP_POLICY) {
+    if compacts
+        && rule_against_compaction(plan).is_some()
+        && !plan.settings.contains_key(CLEANUP_POLICY)
+    {
         wanted.insert(CLEANUP_POLICY.into(), "delete".into());
         forecast
             .warnings

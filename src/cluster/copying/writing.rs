@@ -23,7 +23,8 @@ use crate::ids::{Offset, PartitionIndex, ProducerId};
 use crate::inspect::{
     Acks, Compression, CopyProgress, CopyState, Failure, Isolation, ProducerSettings,
 };
-use crate::wire::records::BatchHeader;
+use crate::wire::ErrorCode;
+use crate::wire::records::{BatchBuilder, BatchHeader};
 
 /// Records of one round, bytes before compression. A larger record is a round by itself.
 const ROUND_BYTES: usize = 8 * 1024 * 1024;
@@ -254,14 +255,31 @@ impl Writer<'_> {
         (self.max_message_bytes.min(BATCH_BYTES) / 100 * 99).saturating_sub(2 * BatchHeader::BYTES)
     }
 
-    /// A record above the limit fitted on the source only because it was compressed, so by default it gets the strongest codec.
+    /// A record above the limit fitted on the source only because it was compressed. It gets the strongest codec, unless
+    /// the user has chosen one that is enough.
     fn codec(&self, batch: &Batch) -> Codec {
         match batch.bytes {
             bytes if bytes <= self.batch_bytes() => self.codec,
             bytes if bytes + BatchHeader::BYTES <= self.max_message_bytes => Codec::None,
-            _ if self.job.order.compression.is_some() => self.codec,
+            _ if self.job.order.compression.is_some() && self.fits(batch) => self.codec,
             _ => Codec::Zstd,
         }
+    }
+
+    /// Compresses a batch on trial. Only a record that is a batch by itself comes here, so its timestamp takes no room.
+    fn fits(&self, batch: &Batch) -> bool {
+        let mut builder = BatchBuilder::new().codec(self.codec);
+        for record in &batch.records {
+            let (key, value) = (record.key.as_deref(), record.value.as_deref());
+            let headers: Vec<_> = record
+                .headers
+                .iter()
+                .map(|(name, value)| (name.as_slice(), value.as_deref()))
+                .collect();
+            builder.push(0, key, value, &headers);
+        }
+        let built = builder.build();
+        built.is_ok_and(|bytes| bytes.len() <= self.max_message_bytes)
     }
 
     async fn send_round(&mut self) -> Result<(), Failure> {
@@ -320,7 +338,14 @@ impl Writer<'_> {
             let at_fault = delivery.at_fault.map_or(0, |id| id.0 as usize);
             let offset = round.batches[&partition].offsets[at_fault];
             let subject = format!("writing source offset {offset} to {name}-{partition}");
-            return Err(self.job.target.failed(&subject, &error));
+            let mut refusal = self.job.target.failed(&subject, &error);
+            if matches!(error, CallError::Broker { code, .. } if code == ErrorCode::MessageTooLarge.code())
+            {
+                // A copy already sends as little at once as it can.
+                refusal.what_to_do =
+                    format!("Raise {MAX_MESSAGE_BYTES} of the topic on the target.");
+            }
+            return Err(refusal);
         }
         Ok(())
     }

@@ -9,8 +9,7 @@ use super::varint::{put_varlong, take_varint, take_varlong, varlong_bytes};
 use super::{BatchError, BatchHeader, Codec};
 use crate::ids::Offset;
 
-/// The records of one compressed batch may have this many bytes once they are decompressed, wherever klar has to read
-/// them. It is above the 100 MiB that Kafka allows a whole request by default.
+/// Export, search, copy, compaction and the record view decompress at most this much of one batch.
 pub const MAX_DECOMPRESSED_BYTES: usize = 128 * 1024 * 1024;
 
 /// A record header's key and value. Keys repeat and need not be UTF-8.
@@ -295,7 +294,7 @@ impl<'a> Records<'a> {
 
     /// The next record; `None` after the last one. After an error there is nothing more to read.
     pub fn next_record(&mut self) -> Result<Option<Record<'_>>, BatchError> {
-        if !self.count_off()? {
+        if !self.advance()? {
             return Ok(None);
         }
         let record = match &mut self.source {
@@ -310,7 +309,7 @@ impl<'a> Records<'a> {
 
     /// As [`Self::next_record`], for callers that need neither the value nor the headers.
     pub fn next_summary(&mut self) -> Result<Option<RecordSummary<'_>>, BatchError> {
-        if !self.count_off()? {
+        if !self.advance()? {
             return Ok(None);
         }
         let summary = match &mut self.source {
@@ -325,7 +324,7 @@ impl<'a> Records<'a> {
 
     /// Counts one record as read; false if none is left.
     #[inline]
-    fn count_off(&mut self) -> Result<bool, BatchError> {
+    fn advance(&mut self) -> Result<bool, BatchError> {
         if self.left == 0 {
             self.left = Self::ENDED;
             if !self.source.is_empty()? {

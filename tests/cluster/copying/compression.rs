@@ -56,13 +56,19 @@ fn the_command_writes_batches_in_the_chosen_codec() {
 }
 
 #[test]
-fn a_record_above_the_limit_gets_zstd_only_if_no_codec_is_chosen() {
+fn a_record_above_the_limit_gets_zstd_unless_the_chosen_codec_is_enough() {
     let pair = Pair::new(1, &[("max.message.bytes", "2000")]);
-    pair.write(0, [(0, "long".into(), "x".repeat(20_000))]);
-    for (compression, codec) in [(None, "zstd"), (Some(Compression::Gzip), "gzip")] {
-        let mut order = pair.order(|plan| plan.topics[0].to = codec.into());
+    pair.write(0, [(0, "long".into(), "x".repeat(100_000))]);
+    // Snappy leaves at least a 22nd of its input, here more than 4,000 bytes.
+    for (name, compression, codec) in [
+        ("default", None, "zstd"),
+        ("gzip", Some(Compression::Gzip), "gzip"),
+        ("none", Some(Compression::None), "zstd"),
+        ("snappy", Some(Compression::Snappy), "zstd"),
+    ] {
+        let mut order = pair.order(|plan| plan.topics[0].to = name.into());
         order.compression = compression;
         complete(&order);
-        assert_eq!(codecs(&pair, codec), [codec.to_owned()].into());
+        assert_eq!(codecs(&pair, name), [codec.to_owned()].into(), "{name}");
     }
 }

@@ -120,6 +120,10 @@ fn a_refused_record_leaves_no_hole() {
         &order,
         "MESSAGE_TOO_LARGE (10): writing source offset 5 to orders-0",
     );
+    assert_fails(
+        &order,
+        ". Raise max.message.bytes of the topic on the target.",
+    );
     assert_eq!(values(&pair.target, "orders").len(), 5);
     let configs = vec![("max.message.bytes".into(), None)];
     pair.target

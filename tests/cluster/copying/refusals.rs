@@ -69,7 +69,7 @@ fn dropping_the_key_stops_the_plan_for_a_compacted_topic() {
     order.plan.rules = dropping("key");
     assert_fails(
         &order,
-        "orders on target would be compacted, and the rules remove keys",
+        "orders on target would be compacted, and the rule `--drop key` removes the keys",
     );
     assert!(pair.target.snapshot().unwrap().topics.is_empty());
 
@@ -90,7 +90,12 @@ fn dropping_the_key_stops_the_plan_for_a_compacted_topic() {
     order.plan.topics[0].to = "orders".into();
     assert_fails(
         &order,
-        "orders on target is compacted, and the rules remove keys",
+        "orders on target is compacted, and the rule `--drop key` removes the keys",
+    );
+    order.plan.rules = dropping("value");
+    assert_fails(
+        &order,
+        "the rule `--drop value` turns every record into a tombstone",
     );
 }
 

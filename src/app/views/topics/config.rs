@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use egui::{Key, ScrollArea, Ui, vec2};
+use egui::text::CCursorRange;
+use egui::{Key, ScrollArea, TextEdit, Ui, vec2};
 
 use crate::app::format;
 use crate::app::query::reported;
@@ -174,6 +175,11 @@ impl ConfigTab {
         let field = text_field(ui, value, config.name, size::FIELD_TIME);
         if std::mem::take(&mut self.focus_edited) {
             field.request_focus();
+            // Typing replaces the old value.
+            let mut state = TextEdit::load_state(ui.ctx(), field.id).unwrap_or_default();
+            let everything = CCursorRange::select_all_str(value);
+            state.cursor.set_char_range(Some(everything));
+            state.store(ui.ctx(), field.id);
         }
         scene.state.has_inline_form = true;
         let enter = field.lost_focus() && ui.input(|input| input.key_pressed(Key::Enter));
