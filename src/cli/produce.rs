@@ -18,11 +18,11 @@ use super::options::setting;
 use super::start_files::absolute;
 use super::transfer;
 use crate::cluster::OpenFile;
-use crate::formats::{FileForm, ReadOptions, Sample, file_form, separator};
+use crate::formats::{ColumnOptions, FileForm, ReadOptions, Sample, file_form, separator};
 use crate::ids::PartitionIndex;
 use crate::inspect::{
-    Acks, ColumnUse, Command, Compression, DateOrder, EndTransaction, FileReading, ImportPlan,
-    OneTransaction, PartitionBy, ProduceOne, ProducerSettings, TRANSACTION_TIMEOUT_MS, one_line,
+    Acks, Command, Compression, DateOrder, EndTransaction, FileReading, ImportPlan, OneTransaction,
+    PartitionBy, ProduceOne, ProducerSettings, TRANSACTION_TIMEOUT_MS, one_line,
 };
 use crate::system::make_private_dir;
 
@@ -240,7 +240,9 @@ impl ReadingArguments {
         let sample = self
             .options()
             .sample(&shown, &file.beginning, file.is_whole);
-        sample.map_err(|wrong| failed(wrong.to_string()))
+        let mut sample = sample.map_err(|wrong| failed(wrong.to_string()))?;
+        sample.name_header_option("--header-row no");
+        Ok(sample)
     }
 
     fn options(&self) -> ReadOptions {
@@ -254,16 +256,17 @@ impl ReadingArguments {
                 time_zone: self.time_zone.clone(),
                 ..FileReading::default()
             },
-            columns: ReadOptions::columns_of(&[
-                (self.key_column.as_slice(), ColumnUse::Key),
-                (self.value_column.as_slice(), ColumnUse::Value),
-                (self.time_column.as_slice(), ColumnUse::Timestamp),
-                (self.partition_column.as_slice(), ColumnUse::Partition),
-                (&self.header_columns, ColumnUse::Header),
-                (&self.text_columns, ColumnUse::Member),
-                (&self.number_columns, ColumnUse::Number),
-                (&self.ignored_columns, ColumnUse::Ignored),
-            ]),
+            columns: ColumnOptions {
+                key: self.key_column.as_slice(),
+                value: self.value_column.as_slice(),
+                time: self.time_column.as_slice(),
+                partition: self.partition_column.as_slice(),
+                header: &self.header_columns,
+                text: &self.text_columns,
+                number: &self.number_columns,
+                ignore: &self.ignored_columns,
+            }
+            .uses(),
         }
     }
 }

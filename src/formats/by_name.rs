@@ -1,5 +1,7 @@
-//! Files of records as a start file names them with `records = "FILE"`: the name decides the format, and nothing but the
-//! encoding is detected.
+//! Files of records as a start file names them with `records = "FILE"`: the name decides the format, and plain lines
+//! keep their bytes.
+
+use encoding_rs::X_USER_DEFINED;
 
 use super::encoding::{self, Decoding};
 use super::lines::Lines;
@@ -7,12 +9,14 @@ use super::meaning::Meaning;
 use super::reader::{self, Source};
 use super::sample::{find_format, json_format};
 use super::{FileRecord, RecordReader, Wrong, json, sample};
-use crate::inspect::{FileFormat, FileReading};
+use crate::inspect::{Column, FileFormat, FileReading};
 
 /// A reader for the whole file, and what the user should know about it.
 pub struct PreparedReader {
     pub reader: RecordReader,
     pub notes: Vec<String>,
+    /// The columns that were detected or chosen, if any.
+    pub columns: Vec<Column>,
     /// Its lines are read as values, although an import would read them as the rows of a table.
     pub looks_like_table: bool,
 }
@@ -24,26 +28,35 @@ pub fn reader_by_name(
     beginning: &[u8],
     is_whole: bool,
 ) -> Result<PreparedReader, Wrong> {
-    let (encoding, note) = encoding::find(None, beginning, is_whole)?;
+    let ending = file_name.rsplit_once('.').map(|(_, ending)| ending);
+    let is_json_lines = matches!(ending, Some("jsonl" | "ndjson"));
+    let (encoding, note) = if is_json_lines {
+        encoding::find(None, beginning, is_whole)?
+    } else {
+        // The reader turns text in this encoding back into the bytes of the file.
+        encoding::marked_or_wide(beginning).unwrap_or((X_USER_DEFINED, None))
+    };
     let mut text = String::new();
     // The reader reports bytes that are wrong, with their line.
     let _ = Decoding::new(encoding).decode(beginning, is_whole, &mut text);
-    let source = match file_name.rsplit_once('.').map(|(_, ending)| ending) {
-        Some("jsonl" | "ndjson") => Source::JsonLines(Lines::new(&text), Meaning::exact()),
+    let source = match ending {
+        _ if is_json_lines => Source::JsonLines(Lines::new(&text), Meaning::exact()),
         Some("json") if is_document(&text) => {
             let found = sample(file_name, beginning, is_whole, &FileReading::default())?;
             return Ok(PreparedReader {
                 reader: RecordReader::new(&found.reading),
                 notes: found.notes,
+                columns: found.reading.columns.unwrap_or_default(),
                 looks_like_table: false,
             });
         }
-        _ => Source::Lines(Lines::new(&text)),
+        _ => Source::VerbatimLines(Lines::new("\n")),
     };
     Ok(PreparedReader {
         looks_like_table: find_format(file_name, &text, is_whole) == FileFormat::Table,
         reader: RecordReader::of_source(encoding, source),
         notes: note.into_iter().collect(),
+        columns: Vec::new(),
     })
 }
 

@@ -37,16 +37,20 @@ const STORAGE_DETAILS: &[&str] = &[
 const BYTE_CHARACTERS: u32 = 0xf700;
 
 /// Whether a file begins as kcat writes it. kcat copies the bytes of records into its JSON, whatever they are.
-pub fn is_from_kcat(beginning: &[u8]) -> bool {
-    let text = String::from_utf8_lossy(&beginning[..beginning.len().min(512)]);
-    if !text.starts_with("{\"topic\":\"") {
+pub fn is_from_kcat(beginning: &[u8], is_whole: bool) -> bool {
+    if !beginning.starts_with(b"{\"topic\":\"") {
         return false;
     }
-    let metadata = text.split(",\"key\":").next().unwrap_or_default();
-    let object = format!("{metadata}}}");
-    let members = json::members(&object).into_iter();
+    let end = beginning.iter().position(|byte| *byte == b'\n');
+    let line = String::from_utf8_lossy(&beginning[..end.unwrap_or(beginning.len())]);
+    let members = json::members(&line).into_iter();
     let names: Vec<String> = members.map(|(name, _)| name).collect();
-    DumpFormat::of_object(&names) == Some(DumpFormat::Kcat)
+    let dump = if end.is_none() && !is_whole {
+        DumpFormat::of_cut_object(&names)
+    } else {
+        DumpFormat::of_object(&names)
+    };
+    dump == Some(DumpFormat::Kcat)
 }
 
 /// The bytes of UTF-8 text that was decoded as `x-user-defined`.
@@ -74,15 +78,21 @@ pub fn with_original_bytes(mut record: FileRecord) -> FileRecord {
 }
 
 impl DumpFormat {
-    /// The tool that writes objects with these members, in this order.
+    /// The tool that writes objects with these members, in this order. Offsets without a key or a value, as in a report of
+    /// lag, are not a dump: each would become a tombstone.
     pub fn of_object(names: &[String]) -> Option<DumpFormat> {
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         let has = |name: &str| names.contains(&name);
         let names = names.strip_prefix(&["headers"]).unwrap_or(&names);
         match names {
-            ["topic", "partition", "offset", "tstype" | "broker", ..] => Some(DumpFormat::Kcat),
+            ["topic", "partition", "offset", "tstype" | "broker", ..]
+                if has("key") && has("payload") =>
+            {
+                Some(DumpFormat::Kcat)
+            }
             ["topic", parts @ .., "timestamp", "partition", "offset"]
-                if parts.iter().all(|name| names::is_exact(name)) =>
+                if (has("key") || has("value"))
+                    && parts.iter().all(|name| names::is_exact(name)) =>
             {
                 Some(DumpFormat::Rpk)
             }
@@ -96,19 +106,29 @@ impl DumpFormat {
                 "key",
                 "payload",
             ] => Some(DumpFormat::Kaf),
-            _ if has("partitionID") && has("offset") && has("key") => Some(DumpFormat::ConsoleJson),
+            _ if has("partitionID") && has("offset") && has("key") && has("value") => {
+                Some(DumpFormat::ConsoleJson)
+            }
             _ => None,
         }
     }
 
-    /// The same for an object that the sample cuts in its value. rpk has its metadata after the value.
+    /// The same for an object that the sample cuts. rpk has its metadata after the value.
     pub fn of_cut_object(names: &[String]) -> Option<DumpFormat> {
         let is_rpk = names == ["topic", "key", "value"] || names == ["topic", "value"];
         let is_kaf = names.ends_with(&["key", "offset", "partition", "payload"].map(str::to_owned));
         let known = is_rpk
             .then_some(DumpFormat::Rpk)
             .or(is_kaf.then_some(DumpFormat::Kaf));
-        known.or_else(|| DumpFormat::of_object(names))
+        let mut names = names.to_vec();
+        if names
+            .last()
+            .is_some_and(|name| name == "headers" || name == "key")
+        {
+            // The cut comes before the value, so its member cannot be required.
+            names.extend(["key", "payload", "value"].map(str::to_owned));
+        }
+        known.or_else(|| DumpFormat::of_object(&names))
     }
 
     /// The tool that writes tables with these columns.

@@ -36,17 +36,25 @@ pub fn find(
     if let Some((what, remedy)) = no_text(beginning).filter(|_| !is_text) {
         return Err(Wrong::new("", what, remedy));
     }
-    if let Some(wide) = unmarked_wide(beginning) {
-        let name = wide.name().to_lowercase();
-        let note =
-            format!("The file has zero bytes and no byte-order mark. klar reads it as {name}.");
-        return Ok((wide, Some(note)));
+    if let Some(found) = marked_or_wide(beginning) {
+        return Ok(found);
     }
     if is_utf8 {
         Ok((UTF_8, None))
     } else {
         guess(beginning, is_whole)
     }
+}
+
+/// The encoding that a byte-order mark names, or UTF-16 without a mark together with a note about it.
+pub fn marked_or_wide(beginning: &[u8]) -> Option<(&'static Encoding, Option<String>)> {
+    if let Some((marked, _)) = Encoding::for_bom(beginning) {
+        return Some((marked, None));
+    }
+    let wide = unmarked_wide(beginning)?;
+    let name = wide.name().to_lowercase();
+    let note = format!("The file has zero bytes and no byte-order mark. klar reads it as {name}.");
+    Some((wide, Some(note)))
 }
 
 fn is_wide(encoding: &'static Encoding) -> bool {

@@ -14,6 +14,8 @@ use crate::inspect::{Column, ColumnUse};
 
 /// Uses that one column at most can have; date and time of day may stand in two.
 pub const ALONE: [ColumnUse; 3] = [ColumnUse::Key, ColumnUse::Value, ColumnUse::Partition];
+/// The beginning of the error about a member that a start file's records do not have.
+pub const UNKNOWN_KEY: &str = "unknown key";
 
 /// The name of a header, and its value.
 pub type Header = (Vec<u8>, Option<Vec<u8>>);
@@ -174,14 +176,14 @@ impl Meaning {
     /// A member that the file's beginning did not have.
     fn unexpected(&self, name: &str, cell: Cell<'_>) -> Result<Part, Wrong> {
         if self.is_exact {
-            let why = format!("unknown key `{}`", super::excerpt(name));
+            let why = format!("{UNKNOWN_KEY} `{}`", super::excerpt(name));
             let remedy = "a record has key, value, headers, partition and timestamp";
             return Err(Wrong::new("", why, remedy));
         }
         let is = match (self.has_value, self.dump) {
             (false, _) => Some(ColumnUse::Member),
             (true, Some(_)) => Some(DumpFormat::column(name).is),
-            // Nobody has been told that it would be left out.
+            // No note has reported this member as ignored, so it is an error.
             (true, None) => names::of_name(name).filter(|is| *is != ColumnUse::Ignored),
         };
         let Some(is) = is else {

@@ -31,9 +31,9 @@ use crate::ids::PartitionIndex;
 
 pub use by_name::{PreparedReader, exact_record, reader_by_name};
 pub use fields::FieldRules;
-pub use meaning::ALONE;
+pub use meaning::{ALONE, UNKNOWN_KEY};
 pub use names::BASE64;
-pub use options::{FileForm, ReadOptions, file_form, separator};
+pub use options::{ColumnOptions, FileForm, ReadOptions, file_form, separator};
 pub use reader::RecordReader;
 pub use sample::{Sample, sample};
 pub use writer::RecordWriter;

@@ -13,14 +13,38 @@ pub struct ReadOptions {
     pub columns: Vec<(String, ColumnUse)>,
 }
 
-impl ReadOptions {
-    /// The value of `columns`, from the names that each use was given.
-    pub fn columns_of(uses: &[(&[String], ColumnUse)]) -> Vec<(String, ColumnUse)> {
+/// The names that each option for columns was given.
+pub struct ColumnOptions<'a> {
+    pub key: &'a [String],
+    pub value: &'a [String],
+    pub time: &'a [String],
+    pub partition: &'a [String],
+    pub header: &'a [String],
+    pub text: &'a [String],
+    pub number: &'a [String],
+    pub ignore: &'a [String],
+}
+
+impl ColumnOptions<'_> {
+    /// The value of [`ReadOptions::columns`].
+    pub fn uses(&self) -> Vec<(String, ColumnUse)> {
+        let uses = [
+            (self.key, ColumnUse::Key),
+            (self.value, ColumnUse::Value),
+            (self.time, ColumnUse::Timestamp),
+            (self.partition, ColumnUse::Partition),
+            (self.header, ColumnUse::Header),
+            (self.text, ColumnUse::Member),
+            (self.number, ColumnUse::Number),
+            (self.ignore, ColumnUse::Ignored),
+        ];
         let uses = uses.iter();
         let columns = uses.flat_map(|(names, is)| names.iter().map(|name| (name.clone(), *is)));
         columns.collect()
     }
+}
 
+impl ReadOptions {
     /// What the beginning of a file shows when it is read with these options.
     pub fn sample(
         &self,

@@ -217,6 +217,8 @@ pub enum Source {
     /// Values whose lines break anywhere.
     Json(Values, Meaning),
     Lines(Lines),
+    /// Each line is a value as it stands, even one that klar's export would have written for another value.
+    VerbatimLines(Lines),
 }
 
 impl Source {
@@ -233,7 +235,14 @@ impl Source {
             }
             Source::Lines(lines) => {
                 let (used, line) = lines.read(text);
-                (used, line.and_then(of_line))
+                (used, line.and_then(|line| of_line(line, lines::value_of)))
+            }
+            Source::VerbatimLines(lines) => {
+                let (used, line) = lines.read(text);
+                (
+                    used,
+                    line.and_then(|line| of_line(line, |text| Some(text.into_bytes()))),
+                )
             }
         }
     }
@@ -245,14 +254,21 @@ impl Source {
                 .finish()
                 .and_then(|line| of_json_line(Ok(line), meaning)),
             Source::Json(values, meaning) => values.finish().map(|value| of_json(value?, meaning)),
-            Source::Lines(lines) => lines.finish().and_then(|line| of_line(Ok(line))),
+            Source::Lines(lines) => lines
+                .finish()
+                .and_then(|line| of_line(Ok(line), lines::value_of)),
+            Source::VerbatimLines(lines) => lines
+                .finish()
+                .and_then(|line| of_line(Ok(line), |text| Some(text.into_bytes()))),
         }
     }
 
     fn line(&self) -> u64 {
         match self {
             Source::Table(table) => table.rows.line(),
-            Source::JsonLines(lines, _) | Source::Lines(lines) => lines.line(),
+            Source::JsonLines(lines, _) | Source::Lines(lines) | Source::VerbatimLines(lines) => {
+                lines.line()
+            }
             Source::Json(values, _) => values.line(),
         }
     }
@@ -260,7 +276,7 @@ impl Source {
     fn is_lost(&self) -> bool {
         match self {
             Source::Table(table) => table.rows.is_lost(),
-            Source::JsonLines(..) | Source::Lines(_) => false,
+            Source::JsonLines(..) | Source::Lines(_) | Source::VerbatimLines(_) => false,
             Source::Json(values, _) => values.is_lost(),
         }
     }
@@ -356,7 +372,7 @@ impl Table {
             Step::Wrong(wrong) => return Some(Err(wrong)),
             Step::Row(row) => row,
         };
-        let lines = (!self.layout.is_export).then(|| row.as_separate_lines(self.separator));
+        let lines = (!self.layout.is_export).then(|| row.split_into_lines(self.separator));
         let Some(lines) = lines.flatten() else {
             return self.take_row(row);
         };
@@ -449,7 +465,7 @@ pub fn of_json((line, text): (u64, String), meaning: &Meaning) -> Result<FileRec
     draft.finish()
 }
 
-fn of_line(line: Result<Line, Wrong>) -> Next {
+fn of_line(line: Result<Line, Wrong>, value_of: impl Fn(String) -> Option<Vec<u8>>) -> Next {
     let (line, text) = match line {
         Ok(line) => line,
         Err(wrong) => return Some(Err(wrong)),
@@ -458,7 +474,7 @@ fn of_line(line: Result<Line, Wrong>) -> Next {
         return None;
     }
     Some(Ok(FileRecord {
-        value: lines::value_of(text),
+        value: value_of(text),
         line,
         ..FileRecord::default()
     }))

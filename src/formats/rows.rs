@@ -38,7 +38,7 @@ impl Row {
 
     /// The lines of this row as rows of their own, if each of them has all its fields: then the quotes that join the lines
     /// may be text, as in `"Unclosed` and `12"`.
-    pub fn as_separate_lines(&self, separator: char) -> Option<Vec<Row>> {
+    pub fn split_into_lines(&self, separator: char) -> Option<Vec<Row>> {
         let width = self.width();
         if width < 2 || !self.text.contains('\n') {
             return None;

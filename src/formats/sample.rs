@@ -42,6 +42,16 @@ pub struct Sample {
     pub left_out: Vec<String>,
 }
 
+impl Sample {
+    /// Adds the caller's option for a table without column names to the note that a line was taken for them.
+    pub(crate) fn name_header_option(&mut self, option: &str) {
+        let mut notes = self.notes.iter_mut();
+        if let Some(note) = notes.find(|note| note.ends_with(table::READ_AS_NAMES)) {
+            *note += &format!(" If it is a record, use {option}.");
+        }
+    }
+}
+
 /// How to read a file that begins like this, ready to do it.
 pub struct Found {
     pub reading: FileReading,
@@ -94,7 +104,7 @@ pub fn find_out(
     wished: &FileReading,
 ) -> Result<Found, Wrong> {
     let label = wished.encoding.as_deref();
-    let keeps_bytes = dumps::is_from_kcat(beginning)
+    let keeps_bytes = dumps::is_from_kcat(beginning, is_whole)
         && label.is_none_or(|label| Encoding::for_label(label.as_bytes()) == Some(UTF_8));
     let (named, note) = if keeps_bytes {
         (UTF_8, None)

@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 use super::rows::{Row, Rows, Step};
 use super::{excerpt, json, names};
 
+/// The end of the note that a line was taken for the header.
+pub const READ_AS_NAMES: &str = "is read as the names of the columns.";
 /// Rows that show how a table is laid out.
 const LAYOUT_ROWS: usize = 1000;
 /// Rows among which the header is looked for.
@@ -143,7 +145,7 @@ pub fn rows_of(text: &str, separator: u8, is_whole: bool) -> Vec<Row> {
         found.push(row);
     }
     let lines = |row: Row| {
-        let lines = (separator == b'\t').then(|| row.as_separate_lines('\t'));
+        let lines = (separator == b'\t').then(|| row.split_into_lines('\t'));
         lines.flatten().unwrap_or_else(|| vec![row])
     };
     found.into_iter().flat_map(lines).collect()
@@ -241,11 +243,10 @@ pub fn find_layout(text: &str, rows: &[Row], has_header: Option<bool>) -> Layout
         return layout;
     };
     layout.first_line = rows[header].line + 1;
-    // Text above numbers may as well be a record with `n/a` in it.
-    if has_header.is_none() && !has_known_names(rows[header]) {
+    // Text above numbers may as well be a record with `n/a` in it, and `ID` may be a country.
+    if has_header.is_none() && export.is_none() && !has_only_known_names(rows[header]) {
         let line = rows[header].line;
-        let note = format!("Line {line} is read as the names of the columns.");
-        layout.notes.push(note);
+        layout.notes.push(format!("Line {line} {READ_AS_NAMES}"));
     }
     if let Some(title) = rows[..header].first() {
         let text = title.fields().find(|field| !field.is_empty());
@@ -360,6 +361,11 @@ fn names_columns(row: &Row, below: &[&Row]) -> bool {
 fn has_known_names(row: &Row) -> bool {
     let is_known = row.fields().any(|field| names::of_name(field).is_some());
     is_known && row.fields().all(|field| !is_typed(field))
+}
+
+fn has_only_known_names(row: &Row) -> bool {
+    row.fields()
+        .all(|field| field.is_empty() || names::of_name(field).is_some())
 }
 
 fn has_units(row: &Row) -> bool {

@@ -325,10 +325,31 @@ fn records_are_checked_before_any_is_written_and_guesses_are_reported() {
         said.contains("INVALID_TIMESTAMP (32): records of topic due: due.csv, line 3"),
         "{said}"
     );
+    assert!(said.contains(r#"(text_column = "date")"#), "{said}");
     let both = |picture: Value| (ends(&picture, "lines"), ends(&picture, "due"));
     assert_eq!(both(klar.snapshot()), (vec![0], vec![0]));
     let said =
         String::from_utf8(apply(", text_column = 'date', compression = 'zstd'").stdout).unwrap();
     assert!(said.contains("due.csv: It looks like a table"), "{said}");
     assert_eq!(both(klar.snapshot()), (vec![3], vec![2]));
+}
+
+#[test]
+fn skip_wrong_leaves_out_what_the_topic_would_refuse() {
+    let dir = fresh_dir();
+    let klar = Klar::on(dir.path());
+    let table = "key,value,timestamp,partition\n,no key,,0\na,1,,0\nb,late,2999-01-01,0\nc,far,,7\nd,2,,0\n";
+    std::fs::write(dir.path().join("mixed.csv"), table).unwrap();
+    let file = dir.path().join("mixed.toml");
+    let text = "[[topic]]\nname = 'mixed'\nsettings = { 'cleanup.policy' = 'compact' }\n\
+                records = { file = 'mixed.csv', skip_wrong = true }\n";
+    std::fs::write(&file, text).unwrap();
+    let said = klar.ctl_ok(&["apply", file.to_str().unwrap()]);
+    assert!(said.contains("2 records written to mixed"), "{said}");
+    assert!(said.contains("mixed.csv: Left out: 3 "), "{said}");
+    eventually("the records in a snapshot", || {
+        (ends(&klar.snapshot(), "mixed") == [2]).then_some(())
+    });
+    let said = klar.ctl_ok(&["apply", file.to_str().unwrap()]);
+    assert!(said.contains("Nothing to change"), "{said}");
 }

@@ -231,6 +231,20 @@ fn a_dry_run_says_how_a_file_is_read_and_sends_nothing() {
 }
 
 #[test]
+fn a_dry_run_shortens_long_samples() {
+    let written = fresh_dir();
+    let record = format!("{{\"value\":\"{}\"}}\n", "ä".repeat(20_000));
+    let path = file(written.path(), "big.jsonl", &record);
+    let nowhere = written.path().join("nowhere");
+    let mut dry = command();
+    dry.args(["ctl", "--data-dir", nowhere.to_str().unwrap()]);
+    dry.args(["produce", "big", "--file", &path, "--dry-run"]);
+    let said = String::from_utf8(dry.output().unwrap().stdout).unwrap();
+    assert_eq!(said.matches("ä…").count(), 2, "{said}");
+    assert!(said.len() < 2_000, "{said}");
+}
+
+#[test]
 fn a_first_line_taken_for_column_names_is_reported() {
     let dir = fresh_dir();
     let klar = Klar::on(dir.path());
@@ -239,6 +253,7 @@ fn a_first_line_taken_for_column_names_is_reported() {
     let output = klar.ctl(&["produce", "people", "--file", &path]);
     let said = String::from_utf8(output.stderr).unwrap();
     assert!(said.contains("Line 1 is read as the names"), "{said}");
+    assert!(said.contains("use --header-row no"), "{said}");
     assert_eq!(read(&klar, "people").len(), 1);
 }
 

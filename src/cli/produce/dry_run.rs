@@ -21,6 +21,8 @@ use crate::runtime::Clock;
 const PREVIEWED: usize = 5;
 /// Fields of a column that a dry run prints.
 const EXAMPLES: usize = 3;
+/// Characters of a field, a key, a value or a header that a dry run prints.
+const SHOWN_CHARS: usize = 200;
 
 /// Fails as the import would fail before it sends anything.
 pub fn run(dir: &Path, plan: &ImportPlan, sample: &Sample) -> Result<(), CtlError> {
@@ -89,14 +91,21 @@ fn preview(file: &Path, sample: &Sample) -> Result<(), CtlError> {
     let columns = reading.columns.iter().flatten();
     for (column, examples) in columns.zip(&sample.examples) {
         let examples = examples.iter().take(EXAMPLES);
-        let examples: Vec<_> = examples.map(|example| one_line(example)).collect();
-        let (name, is) = (one_line(&column.name), word_of(column.is));
+        let examples: Vec<_> = examples.map(|example| shortened(example)).collect();
+        let (name, is) = (shortened(&column.name), word_of(column.is));
         print_line(&format!("column {name}\t{is}\t{}", examples.join(", ")))?;
     }
     for record in sample.records.iter().take(PREVIEWED) {
         print_line(&record_line(record))?;
     }
     Ok(())
+}
+
+fn shortened(text: &str) -> String {
+    match text.char_indices().nth(SHOWN_CHARS) {
+        Some((end, _)) => format!("{}…", one_line(&text[..end])),
+        None => one_line(text).into_owned(),
+    }
 }
 
 fn word_of(is: ColumnUse) -> &'static str {
@@ -114,7 +123,7 @@ fn word_of(is: ColumnUse) -> &'static str {
 
 fn record_line(record: &FileRecord) -> String {
     let text = |bytes: &Option<Vec<u8>>| match bytes {
-        Some(bytes) => one_line(&String::from_utf8_lossy(bytes)).into_owned(),
+        Some(bytes) => shortened(&String::from_utf8_lossy(bytes)),
         None => "null".to_owned(),
     };
     let mut line = format!(
@@ -131,7 +140,7 @@ fn record_line(record: &FileRecord) -> String {
     }
     for (name, value) in &record.headers {
         let name = String::from_utf8_lossy(name);
-        line += &format!("\theader {}={}", one_line(&name), text(value));
+        line += &format!("\theader {}={}", shortened(&name), text(value));
     }
     line
 }

@@ -65,13 +65,7 @@ impl ProducerConfig {
             links,
             acks: settings.acks,
             idempotence: settings.idempotence,
-            codec: match settings.compression {
-                Compression::None => Codec::None,
-                Compression::Gzip => Codec::Gzip,
-                Compression::Snappy => Codec::Snappy,
-                Compression::Lz4 => Codec::Lz4,
-                Compression::Zstd => Codec::Zstd,
-            },
+            codec: settings.compression.codec(),
             linger_ms: 5,
             batch_bytes: 64 * 1024,
             max_request_bytes: 1024 * 1024,
@@ -79,6 +73,18 @@ impl ProducerConfig {
             delivery_timeout_ms: 120_000,
             seed: 0,
         })
+    }
+}
+
+impl Compression {
+    pub(crate) fn codec(self) -> Codec {
+        match self {
+            Compression::None => Codec::None,
+            Compression::Gzip => Codec::Gzip,
+            Compression::Snappy => Codec::Snappy,
+            Compression::Lz4 => Codec::Lz4,
+            Compression::Zstd => Codec::Zstd,
+        }
     }
 }
 

@@ -7,15 +7,13 @@ use super::format::StartFile;
 use super::load::{MissingRecords, load};
 use super::plan::{self, Step};
 use super::report::Report;
-use crate::cluster::transfers::TopicLimits;
+use crate::cluster::transfers::{TopicLimits, left_out};
 use crate::cluster::way::Way;
 use crate::ids::PartitionIndex;
 use crate::inspect::{
     ClusterSnapshot, Command, Done, Failure, IsolatedPlan, ReplicaState, TopicSnapshot,
 };
-
-/// What a broker answers if a topic is there already.
-const THERE: &str = "TOPIC_ALREADY_EXISTS";
+use crate::wire::ErrorCode;
 
 /// Applies a file to a cluster that looks like this, and notes in `report` what was done and what failed. An error ended
 /// the errand.
@@ -140,7 +138,11 @@ async fn made_before(
     name: &str,
     result: Result<Done, Failure>,
 ) -> Result<Done, Failure> {
-    let is_there = |failure: &Failure| failure.name.starts_with(THERE);
+    let is_there = |failure: &Failure| {
+        failure
+            .name
+            .starts_with(ErrorCode::TopicAlreadyExists.name())
+    };
     let wanted = file.topics.iter().find(|topic| topic.name == name);
     let Some(wanted) = wanted.filter(|_| result.as_ref().is_err_and(is_there)) else {
         return result;
@@ -158,23 +160,39 @@ fn has_leaders(topic: &TopicSnapshot) -> bool {
     plan::is_led(topic) && replicas.all(|r| r.state != ReplicaState::Unknown)
 }
 
-/// The records to write; `None` if a topic would refuse one of them.
+/// The records to write; `None` if a topic would refuse one of them and `skip_wrong` is not set.
 fn missing_records<'a>(
     file: &'a StartFile,
-    picture: &ClusterSnapshot,
+    snapshot: &ClusterSnapshot,
     report: &mut Report,
 ) -> Option<Vec<MissingRecords<'a>>> {
     let mut missing = Vec::new();
     for topic in &file.topics {
-        let records = plan::records(topic, picture);
+        let origin = &topic.origin;
+        let place = origin.file.as_deref().unwrap_or("the start file");
         let mut limits =
-            TopicLimits::after_changes(picture, &topic.name, &topic.settings, &file.settings);
-        limits.compression = topic.origin.compression;
-        if let Some(rejection) = records.iter().find_map(|record| limits.check(record).err()) {
-            let place = topic.origin.file.as_deref().unwrap_or("the start file");
+            TopicLimits::after_changes(snapshot, &topic.name, &topic.settings, &file.settings);
+        limits.compression = origin.compression;
+        limits.name_columns(&origin.columns, |kind, names| match names {
+            [name] => format!("{kind}_column = {name:?}"),
+            names => format!("{kind}_column = {names:?}"),
+        });
+        let (mut skipped, mut first_skipped) = (0, None);
+        let records = plan::records(topic, snapshot, |record| {
+            let Some(Err(refusal)) = origin.skip_wrong.then(|| limits.check(record)) else {
+                return true;
+            };
+            skipped += 1;
+            first_skipped.get_or_insert(refusal.wrong);
+            false
+        });
+        if let Some(note) = left_out(skipped, first_skipped.as_ref()) {
+            report.notes.push(format!("{place}: {note}"));
+        }
+        if let Some(refusal) = records.iter().find_map(|record| limits.check(record).err()) {
             let failure = Failure {
-                name: rejection.name.into(),
-                what: format!("{place}, {}", rejection.wrong),
+                name: refusal.name.into(),
+                what: format!("{place}, {}", refusal.wrong),
                 what_to_do: "No record was written".into(),
             };
             report.fail(&format!("records of topic {}", topic.name), failure);

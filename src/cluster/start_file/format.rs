@@ -18,10 +18,10 @@ use super::values::Setting;
 use super::{ENTRIES, in_words};
 use crate::cluster::MAX_BROKERS;
 use crate::formats::FileRecord;
-use crate::inspect::{CONSUMERS_RUNNING, Compression, ConsumerPlan, Isolation};
+use crate::inspect::{CONSUMERS_RUNNING, Column, Compression, ConsumerPlan, Isolation};
 
 /// Partitions that the brokers allow a topic.
-const MAX_PARTITIONS: i32 = 10_000;
+pub(super) const MAX_PARTITIONS: i32 = 10_000;
 
 /// A cluster as a start file describes it.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -58,6 +58,10 @@ pub struct RecordsOrigin {
     /// The file that their lines count in; `None` is the start file.
     pub file: Option<String>,
     pub compression: Compression,
+    /// Records that the topic would refuse are left out.
+    pub skip_wrong: bool,
+    /// The columns of the file, which errors name.
+    pub columns: Vec<Column>,
 }
 
 /// Where a group begins, by topic.
@@ -286,7 +290,8 @@ impl RawTopic {
             Some(written) => {
                 let at = written.span();
                 let (mut records, origin) = loader.read(written)?;
-                records::place(&mut records, partitions).map_err(|why| Wrong { at, why })?;
+                records::place(&mut records, partitions, origin.skip_wrong)
+                    .map_err(|why| Wrong { at, why })?;
                 (records, origin)
             }
         };

@@ -187,8 +187,12 @@ fn lacking_configs(wanted: &StartTopic, there: &TopicSnapshot) -> Vec<(String, O
 }
 
 /// Records that a topic lacks: those after the end of each partition's log. A topic with another number of partitions
-/// than the file says gets none.
-pub fn records<'a>(wanted: &'a StartTopic, picture: &ClusterSnapshot) -> Vec<&'a FileRecord> {
+/// than the file says gets none. Records that are not kept take no offset.
+pub fn records<'a>(
+    wanted: &'a StartTopic,
+    picture: &ClusterSnapshot,
+    mut is_kept: impl FnMut(&FileRecord) -> bool,
+) -> Vec<&'a FileRecord> {
     let there = picture
         .topic(&wanted.name)
         .map(|topic| topic.partitions.as_slice());
@@ -197,7 +201,8 @@ pub fn records<'a>(wanted: &'a StartTopic, picture: &ClusterSnapshot) -> Vec<&'a
         return Vec::new();
     }
     let mut written: Vec<i64> = there.iter().map(|partition| partition.log_end.0).collect();
-    let lacking = wanted.records.iter().filter(|record| {
+    let kept = wanted.records.iter().filter(|record| is_kept(record));
+    let lacking = kept.filter(|record| {
         let index = record.partition.and_then(|p| usize::try_from(p.0).ok());
         let left = index.and_then(|index| written.get_mut(index));
         left.is_some_and(|left| {

@@ -6,14 +6,15 @@ use serde::Deserialize;
 use toml::Spanned;
 use toml::de::{DeValue, ValueDeserializer};
 
-use super::format::{RecordsOrigin, Wrong, toml_error};
+use super::format::{MAX_PARTITIONS, RecordsOrigin, Wrong, toml_error};
 use super::values::{OneOrMany, json_of};
 use crate::cluster::transfers::{End, OpenFile, PieceReader, RecordSelection, left_out};
 use crate::formats::{
-    self, FileRecord, PreparedReader, ReadOptions, RecordReader, exact_record, reader_by_name,
+    self, ColumnOptions, FileRecord, PreparedReader, ReadOptions, RecordReader, UNKNOWN_KEY,
+    exact_record, reader_by_name,
 };
 use crate::ids::{PartitionIndex, Time, partition_for_key};
-use crate::inspect::{ColumnUse, Compression, DateOrder, FileReading};
+use crate::inspect::{Compression, DateOrder, FileReading};
 
 /// Bytes that the records of one start file may have together.
 pub const RECORDS_BYTES: u64 = 64 * 1024 * 1024;
@@ -74,16 +75,17 @@ impl FileOptions {
                 time_zone: self.time_zone.clone(),
                 ..FileReading::default()
             },
-            columns: ReadOptions::columns_of(&[
-                (self.key_column.as_slice(), ColumnUse::Key),
-                (self.value_column.as_slice(), ColumnUse::Value),
-                (self.time_column.as_slice(), ColumnUse::Timestamp),
-                (self.partition_column.as_slice(), ColumnUse::Partition),
-                (many(&self.header_column), ColumnUse::Header),
-                (many(&self.text_column), ColumnUse::Member),
-                (many(&self.number_column), ColumnUse::Number),
-                (many(&self.ignore_column), ColumnUse::Ignored),
-            ]),
+            columns: ColumnOptions {
+                key: self.key_column.as_slice(),
+                value: self.value_column.as_slice(),
+                time: self.time_column.as_slice(),
+                partition: self.partition_column.as_slice(),
+                header: many(&self.header_column),
+                text: many(&self.text_column),
+                number: many(&self.number_column),
+                ignore: many(&self.ignore_column),
+            }
+            .uses(),
         })
     }
 }
@@ -191,7 +193,7 @@ impl<'a> RecordsLoader<'a> {
             limits: None,
         };
         let pieces = PieceReader::new(file.file, prepared.reader, selection);
-        let records = self.collect(pieces, file.bytes, &mut notes);
+        let records = self.collect(&name, pieces, file.bytes, &mut notes);
         let records = records.map_err(|why| format!("{shown}, {why}"))?;
         if !notes.is_empty() {
             self.notes.push(format!("{name}: {}", notes.join(" ")));
@@ -199,6 +201,8 @@ impl<'a> RecordsLoader<'a> {
         let origin = RecordsOrigin {
             file: Some(name.into_owned()),
             compression: options.compression,
+            skip_wrong: options.skip_wrong,
+            columns: prepared.columns,
         };
         Ok((records, origin))
     }
@@ -206,6 +210,7 @@ impl<'a> RecordsLoader<'a> {
     /// The size of the file has been charged. Records that are larger than their rows are charged the difference.
     fn collect(
         &mut self,
+        name: &str,
         mut pieces: PieceReader,
         mut charged: u64,
         notes: &mut Vec<String>,
@@ -221,7 +226,13 @@ impl<'a> RecordsLoader<'a> {
             first_wrong = first_wrong.or(piece.first_wrong);
             match piece.end {
                 None => {}
-                Some(End::Wrong(rejection)) => return Err(rejection.wrong.to_string()),
+                Some(End::Wrong(refusal)) if refusal.wrong.why.starts_with(UNKNOWN_KEY) => {
+                    return Err(format!(
+                        "{}. To import other objects, write records = {{ file = {name:?} }}",
+                        refusal.wrong
+                    ));
+                }
+                Some(End::Wrong(refusal)) => return Err(refusal.wrong.to_string()),
                 Some(End::Unreadable(error)) => return Err(error.to_string()),
                 Some(End::Whole(more)) => {
                     notes.extend(
@@ -257,10 +268,12 @@ fn prepare(
     let Some(options) = options else {
         return reader_by_name(&name, &file.beginning, file.is_whole);
     };
-    let sample = options.sample(&name, &file.beginning, file.is_whole)?;
+    let mut sample = options.sample(&name, &file.beginning, file.is_whole)?;
+    sample.name_header_option("header_row = false");
     Ok(PreparedReader {
         reader: RecordReader::new(&sample.reading),
         notes: sample.notes,
+        columns: sample.reading.columns.unwrap_or_default(),
         looks_like_table: false,
     })
 }
@@ -276,8 +289,15 @@ pub fn moment(text: &str) -> Result<i64, String> {
 
 /// Gives each record its partition: the one it names, that of its key as Kafka's clients choose it, or by turns.
 ///
-/// A record names a partition that does not exist.
-pub fn place(records: &mut [FileRecord], partitions: i32) -> Result<(), String> {
+/// # Errors
+/// A record names a partition that does not exist. With `skip_wrong`, one beyond the last is left out later instead, together
+/// with the other records that the topic would refuse.
+pub fn place(records: &mut [FileRecord], partitions: i32, skip_wrong: bool) -> Result<(), String> {
+    let named = records.iter().filter_map(|record| record.partition);
+    let needed = named
+        .map(|named| named.0.saturating_add(1))
+        .max()
+        .unwrap_or(0);
     let mut turn = 0;
     for (number, record) in (1..).zip(records) {
         let partition = match (record.partition, &record.key) {
@@ -288,9 +308,14 @@ pub fn place(records: &mut [FileRecord], partitions: i32) -> Result<(), String> 
                 PartitionIndex((turn - 1) % partitions)
             }
         };
-        if !(0..partitions).contains(&partition.0) {
+        if partition.0 < 0 || (partition.0 >= partitions && !skip_wrong) {
+            let remedy = if partition.0 >= 0 && needed <= MAX_PARTITIONS {
+                format!("; write partitions = {needed}")
+            } else {
+                String::new()
+            };
             return Err(format!(
-                "record {number} names partition {partition}, and the last one is {}",
+                "record {number} names partition {partition}, and the last one is {}{remedy}",
                 partitions - 1
             ));
         }

@@ -11,6 +11,8 @@ pub struct Report {
     done: Vec<String>,
     failed: Vec<(String, Failure)>,
     pub made: Made,
+    /// Sentences that follow a successful outcome.
+    pub notes: Vec<String>,
     /// All that was made before is gone.
     pub cleared: bool,
 }
@@ -51,8 +53,12 @@ impl Report {
     pub fn conclude(&self, whole: &str) -> Result<Done, Failure> {
         let done = listed(&self.done);
         let Some((about, first)) = self.failed.first() else {
+            let mut sentence = format!("{whole}: {done}.");
+            for note in &self.notes {
+                sentence += &format!(" {note}");
+            }
             return Ok(Done {
-                sentence: format!("{whole}: {done}."),
+                sentence,
                 ..Done::default()
             });
         };

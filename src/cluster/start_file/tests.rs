@@ -193,8 +193,9 @@ fn records_are_written_once_and_an_interrupted_load_goes_on() {
         .iter()
         .map(|r| r.partition.unwrap().0)
         .collect();
-    let lacking =
-        |ends: &[i64]| plan::records(&file.topics[0], &picture("orders", ends, &[])).len();
+    let lacking = |ends: &[i64]| {
+        plan::records(&file.topics[0], &picture("orders", ends, &[]), |_| true).len()
+    };
     assert_eq!(lacking(&[0, 0, 0]), 3);
     let mut ends = [0; 3];
     ends[placed[0] as usize] += 1;

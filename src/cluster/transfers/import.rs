@@ -16,7 +16,7 @@ pub use self::check::{FileCheck, left_out};
 pub use self::whole::InTransaction;
 
 use self::whole::WholeEnd;
-use super::limits::{MAX_RECORD_BYTES, Rejection, TopicLimits};
+use super::limits::{MAX_RECORD_BYTES, RecordRefusal, TopicLimits};
 use super::pieces::{End, OpenFile, Piece};
 use super::tally::{Refused, Tally};
 use super::{Cancelled, Meter, cancelled_failure, name_of};
@@ -27,6 +27,7 @@ use crate::formats::{FileRecord, Wrong, sample};
 use crate::ids::{PartitionIndex, Time};
 use crate::inspect::amounts::{count, counted};
 use crate::inspect::{Acks, Command, Done, Failure, ImportPlan, ProducerSettings};
+use crate::wire::ErrorCode;
 
 /// A batch this large is sent without waiting, bytes.
 const BATCH_BYTES: usize = 512 * 1024;
@@ -141,7 +142,13 @@ async fn create_topic(way: &Way, name: &str, partitions: i32) -> Result<(), Fail
     };
     match way.run(create).await {
         // Somebody else was faster. Each record's partition is checked again when it is sent.
-        Err(failure) if !failure.name.starts_with("TOPIC_ALREADY_EXISTS") => Err(failure),
+        Err(failure)
+            if !failure
+                .name
+                .starts_with(ErrorCode::TopicAlreadyExists.name()) =>
+        {
+            Err(failure)
+        }
         _ => Ok(()),
     }
 }
@@ -289,7 +296,7 @@ impl Import {
         self.first_wrong = self.first_wrong.take().or(piece.first_wrong);
         self.over = piece.end.map(|end| match end {
             End::Whole(notes) => Over::Whole(notes),
-            End::Wrong(rejection) => Over::Failed(wrong_failure(&self.plan, &rejection)),
+            End::Wrong(refusal) => Over::Failed(wrong_failure(&self.plan, &refusal)),
             End::Unreadable(error) => Over::Failed(unreadable(&self.plan, &error)),
         });
     }
@@ -487,24 +494,24 @@ fn reader_gone(plan: &ImportPlan) -> Failure {
     unreadable(plan, &io::Error::other("the thread that reads it is gone"))
 }
 
-fn wrong_failure(plan: &ImportPlan, rejection: &Rejection) -> Failure {
-    let wrong = &rejection.wrong;
+fn wrong_failure(plan: &ImportPlan, refusal: &RecordRefusal) -> Failure {
+    let wrong = &refusal.wrong;
     let about = Wrong {
         remedy: String::new(),
         ..wrong.clone()
     };
     Failure {
-        name: rejection.name.into(),
+        name: refusal.name.into(),
         what: format!("{}, {about}", name_of(&plan.file)),
         what_to_do: capitalized(&wrong.remedy),
     }
 }
 
 /// The failure of a file that was refused before anything of it was written.
-fn nothing_written(plan: &ImportPlan, rejection: &Rejection) -> Failure {
-    let failure = wrong_failure(plan, rejection);
+fn nothing_written(plan: &ImportPlan, refusal: &RecordRefusal) -> Failure {
+    let failure = wrong_failure(plan, refusal);
     let skip = "import without what is wrong (--skip-wrong)";
-    let what_to_do = match (rejection.wrong.line, failure.what_to_do.as_str()) {
+    let what_to_do = match (refusal.wrong.line, failure.what_to_do.as_str()) {
         (line, _) if line == 0 || plan.skip_wrong => failure.what_to_do,
         (_, "") => capitalized(skip),
         (_, remedy) => format!("{remedy}, or {skip}"),

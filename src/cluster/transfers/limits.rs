@@ -8,15 +8,13 @@ use crate::client::Codec;
 use crate::formats::{FileRecord, Wrong};
 use crate::ids::{PartitionIndex, Time};
 use crate::inspect::amounts::{count, counted};
-use crate::inspect::{ClusterSnapshot, Column, ColumnUse, Compression, shell_word};
-use crate::wire::records::BatchBuilder;
+use crate::inspect::{ClusterSnapshot, Column, ColumnUse, Compression};
+use crate::wire::records::{BatchBuilder, BatchHeader};
 
 /// The largest record that is sent, before compression. Brokers usually take less.
 pub const MAX_RECORD_BYTES: usize = 16 * 1024 * 1024;
 /// Partitions that a missing topic gets at most because a file names them.
 const MAX_CREATED_PARTITIONS: i32 = 1_000;
-/// More than the header of a batch.
-const BATCH_HEADER_BYTES: usize = 64;
 
 /// Kafka's defaults of the broker configurations that are checked.
 const KAFKA_DEFAULTS: [(&str, &str); 2] = [
@@ -26,16 +24,16 @@ const KAFKA_DEFAULTS: [(&str, &str); 2] = [
 
 /// A record that cannot be read or that the topic would refuse.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Rejection {
+pub struct RecordRefusal {
     /// The name of the failure: Kafka's error where a broker would answer with one.
     pub name: &'static str,
     pub wrong: Wrong,
 }
 
-impl From<Wrong> for Rejection {
-    fn from(wrong: Wrong) -> Rejection {
+impl From<Wrong> for RecordRefusal {
+    fn from(wrong: Wrong) -> RecordRefusal {
         let name = "WRONG_RECORD";
-        Rejection { name, wrong }
+        RecordRefusal { name, wrong }
     }
 }
 
@@ -138,27 +136,24 @@ impl TopicLimits {
     }
 
     /// Has messages name the column that the timestamps come from, and the option that keeps it from becoming them.
-    pub fn name_columns(&mut self, columns: &[Column]) {
-        let has_key = columns.iter().any(|column| column.is == ColumnUse::Key);
-        let has_value = columns.iter().any(|column| column.is == ColumnUse::Value);
-        let (what, option) = if has_key && has_value {
-            ("a header", "--header-column")
+    /// `write_option` spells that option from its kind (`text` or `header`) and the names of the columns.
+    pub fn name_columns(
+        &mut self,
+        columns: &[Column],
+        write_option: impl Fn(&str, &[&str]) -> String,
+    ) {
+        let has = |is: ColumnUse| columns.iter().any(|column| column.is == is);
+        let (what, kind) = if has(ColumnUse::Key) && has(ColumnUse::Value) {
+            ("a header", "header")
         } else {
-            ("text", "--text-column")
+            ("text", "text")
         };
         let times = columns
             .iter()
             .filter(|column| column.is == ColumnUse::Timestamp);
-        let options = times
-            .clone()
-            .map(|column| format!("{option} {}", shell_word(&column.name)));
-        let remedy = format!(
-            "keep the column as {what} ({})",
-            options.collect::<Vec<_>>().join(" ")
-        );
-        self.timestamp_remedy = times
-            .map(|column| (column.name.clone(), remedy.clone()))
-            .next();
+        let names: Vec<&str> = times.map(|column| column.name.as_str()).collect();
+        let remedy = format!("keep the column as {what} ({})", write_option(kind, &names));
+        self.timestamp_remedy = names.first().map(|name| ((*name).to_owned(), remedy));
     }
 
     /// The size at which a producer must close a batch, so that records that fit one by one also fit together. The margin is
@@ -177,7 +172,7 @@ impl TopicLimits {
 
     /// # Errors
     /// The topic would refuse the record.
-    pub fn check(&self, record: &FileRecord) -> Result<(), Rejection> {
+    pub fn check(&self, record: &FileRecord) -> Result<(), RecordRefusal> {
         let checked = self
             .check_partition(record)
             .and_then(|()| self.check_key(record));
@@ -185,7 +180,7 @@ impl TopicLimits {
         checked.and_then(|()| self.check_size(record))
     }
 
-    fn check_partition(&self, record: &FileRecord) -> Result<(), Rejection> {
+    fn check_partition(&self, record: &FileRecord) -> Result<(), RecordRefusal> {
         let (Some(partition), topic) = (record.partition, &self.topic) else {
             return Ok(());
         };
@@ -210,19 +205,19 @@ impl TopicLimits {
             _ => return Ok(()),
         };
         let remedy = format!("{remedy}, or do not take partitions from the file");
-        Err(rejection("NOT_SENT", record, why, remedy))
+        Err(refusal("NOT_SENT", record, why, remedy))
     }
 
-    fn check_key(&self, record: &FileRecord) -> Result<(), Rejection> {
+    fn check_key(&self, record: &FileRecord) -> Result<(), RecordRefusal> {
         if record.key.is_some() || !self.needs_keys {
             return Ok(());
         }
         let why = format!("the record has no key, and {} is compacted", self.topic);
         let remedy = "give each record a key".to_owned();
-        Err(rejection("INVALID_RECORD (87)", record, why, remedy))
+        Err(refusal("INVALID_RECORD (87)", record, why, remedy))
     }
 
-    fn check_timestamp(&self, record: &FileRecord) -> Result<(), Rejection> {
+    fn check_timestamp(&self, record: &FileRecord) -> Result<(), RecordRefusal> {
         let (side, config) = match record.timestamp_ms {
             // Kafka's −1 is no timestamp.
             None | Some(-1) => return Ok(()),
@@ -236,15 +231,15 @@ impl TopicLimits {
             self.topic
         );
         let remedy = format!("raise {config} of the topic");
-        let mut rejection = rejection("INVALID_TIMESTAMP (32)", record, why, remedy);
+        let mut refusal = refusal("INVALID_TIMESTAMP (32)", record, why, remedy);
         if let Some((column, first)) = &self.timestamp_remedy {
-            rejection.wrong.column = Some(column.clone());
-            rejection.wrong.remedy = format!("{first}, or {}", rejection.wrong.remedy);
+            refusal.wrong.column = Some(column.clone());
+            refusal.wrong.remedy = format!("{first}, or {}", refusal.wrong.remedy);
         }
-        Err(rejection)
+        Err(refusal)
     }
 
-    fn check_size(&self, record: &FileRecord) -> Result<(), Rejection> {
+    fn check_size(&self, record: &FileRecord) -> Result<(), RecordRefusal> {
         let headers = record.headers.iter();
         let headers: Vec<_> = headers
             .map(|(name, value)| (&name[..], value.as_deref()))
@@ -254,9 +249,9 @@ impl TopicLimits {
         if bytes > MAX_RECORD_BYTES {
             let (bytes, limit) = (count(bytes as u64), MAX_RECORD_BYTES / 1024 / 1024);
             let why = format!("the record has {bytes} bytes, and klar sends at most {limit} MiB");
-            return Err(rejection("NOT_SENT", record, why, "split it".to_owned()));
+            return Err(refusal("NOT_SENT", record, why, "split it".to_owned()));
         }
-        if bytes + BATCH_HEADER_BYTES <= self.batch_bytes(usize::MAX) {
+        if bytes + BatchHeader::BYTES <= self.batch_bytes(usize::MAX) {
             return Ok(());
         }
         // Such a record is alone in its batch, and only building the batch shows its size.
@@ -270,7 +265,7 @@ impl TopicLimits {
             );
             batch.build().map_or(bytes, |batch| batch.len())
         };
-        let bytes = built(codec(self.compression)).max(self.stored_codec.map_or(0, built));
+        let bytes = built(self.compression.codec()).max(self.stored_codec.map_or(0, built));
         let (limit, config) = self.max_batch;
         if bytes <= limit {
             return Ok(());
@@ -284,32 +279,18 @@ impl TopicLimits {
             Compression::None => format!("raise {config}, or use compression"),
             _ => format!("raise {config}"),
         };
-        Err(rejection("MESSAGE_TOO_LARGE (10)", record, why, remedy))
-    }
-}
-
-fn codec(compression: Compression) -> Codec {
-    match compression {
-        Compression::None => Codec::None,
-        Compression::Gzip => Codec::Gzip,
-        Compression::Snappy => Codec::Snappy,
-        Compression::Lz4 => Codec::Lz4,
-        Compression::Zstd => Codec::Zstd,
+        Err(refusal("MESSAGE_TOO_LARGE (10)", record, why, remedy))
     }
 }
 
 fn stored_codec(compression_type: &str) -> Option<Codec> {
-    Some(match compression_type {
-        "uncompressed" => Codec::None,
-        "gzip" => Codec::Gzip,
-        "snappy" => Codec::Snappy,
-        "lz4" => Codec::Lz4,
-        "zstd" => Codec::Zstd,
-        _ => return None,
-    })
+    match compression_type {
+        "uncompressed" => Some(Codec::None),
+        name => Codec::parse(name),
+    }
 }
 
-fn rejection(name: &'static str, record: &FileRecord, why: String, remedy: String) -> Rejection {
+fn refusal(name: &'static str, record: &FileRecord, why: String, remedy: String) -> RecordRefusal {
     let wrong = Wrong {
         line: record.line,
         column: None,
@@ -317,5 +298,5 @@ fn rejection(name: &'static str, record: &FileRecord, why: String, remedy: Strin
         why,
         remedy,
     };
-    Rejection { name, wrong }
+    RecordRefusal { name, wrong }
 }

@@ -6,10 +6,10 @@ use std::path::Path;
 
 use tokio::sync::mpsc;
 
-use super::limits::{Rejection, TopicLimits};
+use super::limits::{RecordRefusal, TopicLimits};
 use crate::formats::{FileRecord, RecordReader, SAMPLE_BYTES, Wrong};
 use crate::ids::PartitionIndex;
-use crate::inspect::{ImportPlan, PartitionBy};
+use crate::inspect::{ImportPlan, PartitionBy, shell_word};
 use crate::system::open_regular;
 
 /// Bytes read at a time.
@@ -68,7 +68,7 @@ pub struct Piece {
 pub enum End {
     /// At the end of the file. What is no record, such as a row of totals, is named in sentences.
     Whole(Vec<String>),
-    Wrong(Rejection),
+    Wrong(RecordRefusal),
     Unreadable(io::Error),
 }
 
@@ -89,7 +89,13 @@ impl RecordSelection {
     /// The records that an import sends. Its `reading` is the one that was detected.
     pub fn of_import(plan: &ImportPlan, mut limits: TopicLimits) -> RecordSelection {
         limits.compression = plan.settings.compression;
-        limits.name_columns(plan.reading.columns.as_deref().unwrap_or_default());
+        let columns = plan.reading.columns.as_deref().unwrap_or_default();
+        limits.name_columns(columns, |kind, names| {
+            let options = names
+                .iter()
+                .map(|name| format!("--{kind}-column {}", shell_word(name)));
+            options.collect::<Vec<_>>().join(" ")
+        });
         RecordSelection {
             skip: plan.skip,
             skip_wrong: plan.skip_wrong,
@@ -101,7 +107,7 @@ impl RecordSelection {
         }
     }
 
-    fn select(&mut self, mut record: FileRecord) -> Result<Option<FileRecord>, Rejection> {
+    fn select(&mut self, mut record: FileRecord) -> Result<Option<FileRecord>, RecordRefusal> {
         record.partition = self.partition.or(record.partition);
         // `skip` continues an earlier import, which did not count the wrong records that it left out.
         if let Some(limits) = self
@@ -178,14 +184,14 @@ impl PieceReader {
                 break;
             };
             bytes += next.as_ref().map_or(0, FileRecord::bytes);
-            let next = next.map_err(Rejection::from);
+            let next = next.map_err(RecordRefusal::from);
             match next.and_then(|record| self.selection.select(record)) {
                 Ok(record) => piece.records.extend(record),
-                Err(rejection) if self.selection.skip_wrong && !self.reader.has_failed() => {
+                Err(refusal) if self.selection.skip_wrong && !self.reader.has_failed() => {
                     piece.wrong += 1;
-                    piece.first_wrong.get_or_insert(rejection.wrong);
+                    piece.first_wrong.get_or_insert(refusal.wrong);
                 }
-                Err(rejection) => piece.end = Some(End::Wrong(rejection)),
+                Err(refusal) => piece.end = Some(End::Wrong(refusal)),
             }
         }
         self.has_more = bytes >= PIECE_BYTES;

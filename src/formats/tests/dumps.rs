@@ -26,7 +26,7 @@ fn records_of(tool: &str, name: &str, file: impl AsRef<[u8]>) -> Vec<FileRecord>
     let file = file.as_ref();
     let beginning = &file[..file.len().min(SAMPLE_BYTES)];
     let found = sample(name, beginning, beginning == file, &FileReading::default()).unwrap();
-    assert!(found.notes[0].contains(tool), "{:?}", found.notes);
+    assert!(found.notes.concat().contains(tool), "{:?}", found.notes);
     let records = read(&found.reading, file, 7)
         .into_iter()
         .map(Result::unwrap);
@@ -70,6 +70,21 @@ fn kcat_keeps_every_byte() {
     for name in ["dump.jsonl", "dump.json", "standard input"] {
         assert_eq!(records_of("kcat", name, file.concat()), expected);
     }
+    // The sample ends within the first record, before its value.
+    let key = "k".repeat(SAMPLE_BYTES);
+    let cut = line(
+        5,
+        &[
+            &b"\"key\":\""[..],
+            key.as_bytes(),
+            b"\",\"payload\":\"\xff\"",
+        ]
+        .concat(),
+    );
+    assert!(
+        records_of("kcat", "dump.jsonl", cut)
+            == [record(Some(key.as_bytes()), Some(b"\xff"), &[], 5)]
+    );
     // Headers first appear after the sample.
     let late = [file[3].repeat(3_000), file[1].clone()].concat();
     assert_eq!(records_of("kcat", "dump.jsonl", late)[3_000], expected[1]);
@@ -168,4 +183,18 @@ fn redpanda_console_wraps_keys_values_and_headers() {
     let table = "timestamp,partitionID,offset,key,value,keySize,valueSize,compression,isTransactional\n5,2,0,k1,v,2,1,gzip,false";
     let expected = record(Some(b"k1"), Some(b"v"), &[], 5);
     assert_eq!(records_of("Console", "messages.csv", table), [expected]);
+}
+
+#[test]
+fn offsets_without_records_are_not_a_dump() {
+    for object in [
+        r#"{"topic":"t","partition":0,"offset":5,"broker":1,"lag":3}"#,
+        r#"{"topic":"t","timestamp":1700000000000,"partition":0,"offset":5}"#,
+        r#"{"partitionID":0,"offset":5,"key":"k"}"#,
+    ] {
+        let found = sampled("lag.jsonl", format!("{object}\n"));
+        assert!(!found.notes.concat().contains("dump"), "{:?}", found.notes);
+        let records = shown(&found);
+        assert!(records[0].contains(r#""offset":5"#), "{records:?}");
+    }
 }

@@ -61,6 +61,7 @@ fn a_first_line_is_a_record_or_is_reported_as_the_column_names() {
             "ORD-1001,widget,n/a\nORD-1002,gadget,5\nORD-1003,gizmo,7\n",
         ),
         ("r.txt", "Hello, world\nOrder, 5\nOrder, 6\n"),
+        ("r.csv", "Budi,Jakarta,ID\nAnn,Berlin,DE\nBob,Paris,FR"),
     ] {
         assert_eq!(
             notes(&sampled(name, text)),
@@ -104,7 +105,7 @@ fn stray_quotes_between_tabs_do_not_join_rows() {
         r#"6 = {"id":"6","title":"End","year":"2004"}"#,
     ];
     assert_eq!(shown(&found), expected);
-    assert!(notes(&found).starts_with("A quote in line 3 is read as text"));
+    assert!(found.left_out[0].starts_with("A quote in line 3 is read as text"));
     let late = format!("id\ttitle\tyear\n{}{rows}", plain.repeat(30_000));
     assert_eq!(read_all("r.tsv", &late).len(), 30_004);
 
@@ -115,7 +116,7 @@ fn stray_quotes_between_tabs_do_not_join_rows() {
         format!("id,title,year\n{}", rows.replace('\t', ",")),
     );
     assert_eq!(commas.records.len(), 2);
-    assert!(notes(&commas).starts_with("A quote in line 2 joins lines"));
+    assert!(commas.left_out[0].starts_with("A quote in line 2 joins lines"));
 }
 
 #[test]

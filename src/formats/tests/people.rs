@@ -103,7 +103,10 @@ fn what_is_left_out_is_said() {
     let sample = sampled("r.csv", "Orders\nid,name,qty\n1,Ann,5\n2,Bo,7\nTotal,,12\n");
     assert_eq!(
         sample.notes,
-        ["The text above the column names in line 2 is left out: `Orders`."]
+        [
+            "Line 2 is read as the names of the columns.",
+            "The text above the column names in line 2 is left out: `Orders`."
+        ]
     );
     assert_eq!(
         sample.left_out,

@@ -40,7 +40,7 @@ fn numbers_keep_their_digits() {
 }
 
 #[test]
-fn a_file_gives_its_text_whatever_its_encoding() {
+fn a_byte_order_mark_names_the_encoding() {
     let lines = ["null = one", "null = two"];
     assert_eq!(
         shown(&by_name("r.txt", "\u{feff}one\r\ntwo\r\n").unwrap()),
@@ -55,6 +55,23 @@ fn a_file_gives_its_text_whatever_its_encoding() {
     );
     let marked = by_name("r.jsonl", "\u{feff}{\"key\":\"a\",\"value\":1}\n");
     assert_eq!(shown(&marked.unwrap()), ["a = 1"]);
+}
+
+#[test]
+fn plain_lines_keep_their_bytes() {
+    let lines: [&[u8]; 5] = [
+        b"\x1f\x8b\xff",
+        b"M\xfcller",
+        "gr\u{fc}n \u{f780}".as_bytes(),
+        b"\x10null",
+        b"a\rb",
+    ];
+    for name in ["r.txt", "r.json"] {
+        let file = by_name(name, lines.join(&b'\n')).unwrap();
+        let records = file.topics[0].records.iter();
+        let values: Vec<_> = records.map(|record| record.value.as_deref()).collect();
+        assert_eq!(values, lines.map(Some));
+    }
 }
 
 #[test]
@@ -111,6 +128,7 @@ fn a_table_is_lines_with_a_note_unless_it_is_read_as_an_import() {
     let lenient = read(", number_column = ['qty'], skip_wrong = true").unwrap();
     assert_eq!(shown(&lenient), [r#"7 = {"id":"7","qty":2}"#]);
     assert!(lenient.notes[0].contains("Left out: 1 "));
+    assert!(lenient.notes[0].contains("If it is a record, use header_row = false."));
     for (options, expected) in [
         (
             ", number_column = 'qty'",
@@ -163,6 +181,7 @@ fn what_is_wrong_in_a_file_is_named_with_its_line() {
             "{\"value_base64\":\"?\"}",
             "line 1, column value_base64: `?` is not base64",
         ),
+        ("{\"id\":1}", r#"write records = { file = "r.jsonl" }"#),
         ("{\"headers\":[[1,2]]}", "is not a list of headers"),
     ] {
         let error = by_name("r.jsonl", text).unwrap_err();
@@ -211,12 +230,13 @@ fn every_record_gets_a_partition_and_keeps_the_one_it_names() {
     let mut records = vec![FileRecord::default(); 4];
     records[1].key = Some(b"abc".to_vec());
     records[2].partition = Some(PartitionIndex(9));
-    place(&mut records, 10).unwrap();
+    place(&mut records, 10, false).unwrap();
     let placed: Vec<i32> = records.iter().map(|r| r.partition.unwrap().0).collect();
     assert_eq!(placed, [0, 7, 9, 1]);
     assert!(
-        place(&mut records, 9)
+        place(&mut records, 9, false)
             .unwrap_err()
-            .contains("record 3 names partition 9")
+            .contains("record 3 names partition 9, and the last one is 8; write partitions = 10")
     );
+    assert!(place(&mut records, 9, true).is_ok());
 }

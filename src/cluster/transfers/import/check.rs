@@ -63,7 +63,7 @@ impl FileCheck {
         self.wrong += piece.wrong;
         self.first_wrong = self.first_wrong.take().or(piece.first_wrong);
         match piece.end {
-            Some(End::Wrong(rejection)) => return Err(nothing_written(plan, &rejection)),
+            Some(End::Wrong(refusal)) => return Err(nothing_written(plan, &refusal)),
             Some(End::Unreadable(error)) => return Err(unreadable(plan, &error)),
             Some(End::Whole(notes)) => self.notes = Some(notes),
             None => {}
