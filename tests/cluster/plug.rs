@@ -11,7 +11,9 @@ fn three(dir: &tempfile::TempDir, durability: &str) -> Klar {
     // A busy machine may keep a broker from its heartbeats for a second: that is not what is tried here.
     let patient = ["--set", "broker.session.timeout.ms=3000"];
     let durability = ["--durability", durability];
-    Klar::with(&[&brokers[..], &patient, &durability].concat())
+    // The test's client does not retry, so the first leader after the restart has to stay.
+    let steady = ["--set", "auto.leader.rebalance.enable=false"];
+    Klar::with(&[&brokers[..], &patient, &steady, &durability].concat())
 }
 
 fn events(klar: &Klar, kind: &str) -> Vec<Value> {
@@ -83,7 +85,10 @@ fn what_is_told_to_be_lost_is_what_is_lost_and_nothing_else() {
             let from = lost["from"].as_i64().unwrap();
             let committed = lost["committed"].as_i64().unwrap();
             assert_eq!(committed, ACKED - from, "all of them were acknowledged");
-            let records = format!("{} records of 1 partition", ACKED - from);
+            let records = match ACKED - from {
+                1 => "1 record of 1 partition".to_owned(),
+                count => format!("{count} records of 1 partition"),
+            };
             assert!(told.contains(&records), "{told}");
             // Who was elected need not have the longest copy. Then the others say that they are cut to what it has.
             let cut = events(&klar, "log_truncated");

@@ -7,18 +7,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 use klar::inspect::EventKind;
 use klar::source::recording::Recording;
+use klar::wire::ApiKey;
+use klar::wire::messages::fetch::FetchRequest;
 use klar::wire::records::Record;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::client::Client;
+use crate::client::{Client, fetch_request, request};
 use crate::program::{Klar, command, eventually, fresh_dir};
 
 /// Longest a command may take until it answers as it did.
@@ -289,6 +292,7 @@ fn keep_their_answers(release: &str, files: &[&str]) {
             // One visitor has gone, one stays: both are shown.
             drop(visitor(&klar));
             visitors.push(visitor(&klar));
+            visitors.push(waiting_consumer(&klar));
         }
     }
 }
@@ -367,6 +371,19 @@ fn visitor(klar: &Klar) -> Client {
     let first = klar.ready.bootstrap.split(',').next().unwrap();
     let mut client = Client::connect(first).unwrap();
     client.leader("orders");
+    client
+}
+
+/// A client whose fetch stays in flight.
+fn waiting_consumer(klar: &Klar) -> Client {
+    let mut client = Client::connect(&visitor(klar).leader("orders")).unwrap();
+    let fetch = FetchRequest {
+        max_wait_ms: 120_000,
+        min_bytes: 1 << 20,
+        ..fetch_request("orders", 0, 0)
+    };
+    let frame = request(ApiKey::Fetch, 12, |w| fetch.encode(w, 12).unwrap());
+    client.stream.write_all(&frame).unwrap();
     client
 }
 
