@@ -52,11 +52,11 @@ test: build-packages
 	cargo fmt --manifest-path tests/fuzz/Cargo.toml --check
 	cargo fmt --manifest-path dist/appimage/runtime/Cargo.toml --check
 	@echo 'Clippy lints klar in the build of its tests, so that dependencies are built once.'
-	RUSTC_WORKSPACE_WRAPPER=clippy-driver CLIPPY_ARGS=-Dwarnings cargo test --locked --no-fail-fast
+	RUSTC_WORKSPACE_WRAPPER=clippy-driver CLIPPY_ARGS=-Dwarnings cargo test --locked --workspace --no-fail-fast
 
 # ARGS names the tests whose pictures are wanted: ARGS=groups.
 pictures: build-packages
-	KLAR_PICTURES=.png cargo test --profile sim --locked --test window -- $(ARGS)
+	KLAR_PICTURES=.png cargo test --profile sim --locked -p klar-app --test window -- $(ARGS)
 
 # Without FROM each run tries fresh seeds; its first line says which. A failing schedule is kept under target/ with the line that replays it.
 sim: build-packages
@@ -99,19 +99,19 @@ bench: build-packages
 	KLAR_BIN="$(abspath $(or $(CARGO_TARGET_DIR),target))/release/klar" cargo run --release --locked --manifest-path tests/bench/Cargo.toml -- $(ARGS)
 
 frames: build-packages
-	cargo test --release --locked --test window frame_cost -- --ignored --nocapture --test-threads 1
+	cargo test --release --locked -p klar-app --test window frame_cost -- --ignored --nocapture --test-threads 1
 
 fuzz: build-packages
 	tests/fuzz/run $(or $(SECONDS),600)
 
 manual: build-packages
-	KLAR_WRITE_MANUAL=1 cargo test --locked --test window manual
+	KLAR_WRITE_MANUAL=1 cargo test --locked --test manual
 
 looks: build-packages
-	KLAR_WRITE_LOOKS=1 cargo test --locked --test window looks
+	KLAR_WRITE_LOOKS=1 cargo test --locked -p klar-app --test window looks
 
 screenshots: build-packages
-	cargo test --profile sim --locked --test window pictures::of_the_docs -- --ignored --exact --nocapture
+	cargo test --profile sim --locked -p klar-app --test window pictures::of_the_docs -- --ignored --exact --nocapture
 
 .PHONY: image
 image: build-packages

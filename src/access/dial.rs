@@ -3,15 +3,15 @@
 use std::io;
 use std::sync::atomic::Ordering;
 
+use klar_client::Address;
+use klar_wire::ApiKey;
+use klar_wire::messages::metadata::MetadataRequest;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 
 use super::exchange::Exchange;
 use super::explain::{Fault, explain};
 use super::{Access, Stream, Trouble, sasl};
-use crate::client::Address;
-use crate::wire::ApiKey;
-use crate::wire::messages::metadata::MetadataRequest;
 
 /// Addresses of one host name that are tried.
 const MAX_HOST_ADDRESSES: usize = 4;

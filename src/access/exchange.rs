@@ -3,13 +3,13 @@
 use std::io;
 use std::ops::RangeInclusive;
 
+use klar_wire::messages::api_versions::ApiVersionsResponse;
+use klar_wire::request::RequestHeader;
+use klar_wire::{ApiKey, EncodeError, Reader, Writer, response};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::Stream;
 use super::explain::Fault;
-use crate::wire::messages::api_versions::ApiVersionsResponse;
-use crate::wire::request::RequestHeader;
-use crate::wire::{ApiKey, EncodeError, Reader, Writer, response};
 
 /// Largest answer while a connection opens. Kafka allows its clients as much before they have logged in.
 const MAX_ANSWER_BYTES: u32 = 512 * 1024;

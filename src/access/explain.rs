@@ -2,15 +2,15 @@
 
 use std::io::{self, ErrorKind};
 
+use klar_client::CallError;
+use klar_inspect::{Failure, one_line};
+use klar_wire::DecodeError;
 use rustls::AlertDescription as Alert;
 
 use super::Trouble;
 use super::dial::{Dial, Step};
 use super::login::Credentials;
 use super::trust::Distrust;
-use crate::client::CallError;
-use crate::inspect::{Failure, one_line};
-use crate::wire::DecodeError;
 
 /// Characters of a server's text that a sentence repeats.
 const MAX_QUOTED_CHARS: usize = 300;

@@ -6,13 +6,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klar_client::Address;
 use serde::{Deserialize, Serialize};
 
 use super::login::Login;
 use super::settings::{Settings, shown};
 use super::tls::Tls;
 use super::{Access, ConfigError, Passwords, SETUP_TIMEOUT};
-use crate::client::Address;
 
 /// The values of `security.protocol`.
 pub const PROTOCOLS: [&str; 4] = ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];

@@ -3,6 +3,9 @@
 use std::path::Path;
 
 use bytes::Bytes;
+use klar_wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
+use klar_wire::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
+use klar_wire::{ApiKey, ErrorCode};
 use ring::rand::{SystemRandom, generate};
 
 use super::Secret;
@@ -10,9 +13,6 @@ use super::exchange::Exchange;
 use super::explain::Fault;
 use super::login::{Credentials, Login, read_token};
 use super::scram::Scram;
-use crate::wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
-use crate::wire::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
-use crate::wire::{ApiKey, ErrorCode};
 
 pub async fn log_in(exchange: &mut Exchange, login: &Login) -> Result<(), Fault> {
     handshake(exchange, login.mechanism).await?;

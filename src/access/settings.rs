@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
+use klar_inspect::one_line;
+use klar_system::open_regular;
+
 use super::{Password, Passwords, Profile, Secret, properties};
-use crate::inspect::one_line;
-use crate::system::open_regular;
 
 /// Largest configuration, key store or token file.
 const MAX_FILE_BYTES: u64 = 4 * 1024 * 1024;

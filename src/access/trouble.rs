@@ -2,7 +2,7 @@
 
 use std::io;
 
-use crate::inspect::Failure;
+use klar_inspect::Failure;
 
 /// What dialing ran into. It travels inside an [`io::Error`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -8,9 +8,8 @@ use std::sync::OnceLock;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
-
-use crate::ids::Time;
-pub use crate::inspect::amounts::{bytes, count, counted};
+use klar_base::ids::Time;
+pub use klar_inspect::amounts::{bytes, count, counted};
 
 /// A signed whole number with thousands separators.
 pub fn signed(number: i64) -> String {

@@ -5,13 +5,14 @@
 
 use std::sync::Arc;
 
+use klar_base::ids::Time;
+use klar_inspect::ClusterSnapshot;
+use klar_source::recorded::RecordedSource;
+use klar_source::recording::{Moment, Recording};
+
 use super::history::History;
 use super::history::flights::Flights;
 use super::state::Looking;
-use crate::ids::Time;
-use crate::inspect::ClusterSnapshot;
-use crate::source::recorded::RecordedSource;
-use crate::source::recording::{Moment, Recording};
 
 /// Rates are measured on the pictures of so long before a moment, microseconds of the user's time …
 const RATES_OVER_US: u64 = 2_000_000;

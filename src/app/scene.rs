@@ -5,19 +5,20 @@ mod remote;
 
 use std::sync::Arc;
 
+use klar_base::ids::Time;
+use klar_inspect::{
+    ClusterSnapshot, Command, CommandId, ConnectionSnapshot, ConsumerSnapshot, Focus,
+    ProducerSnapshot, Sight, TopicSnapshot, shell_word,
+};
+use klar_source::Abilities;
+use klar_source::recording::Recording;
+
 pub use self::gate::Gate;
 use super::forms::sent::Sent;
 use super::history::flights::Flights;
 use super::history::{History, Rates};
 use super::state::UiState;
 use super::state::notices::{Notices, Say};
-use crate::ids::Time;
-use crate::inspect::{
-    ClusterSnapshot, Command, CommandId, ConnectionSnapshot, ConsumerSnapshot, Focus,
-    ProducerSnapshot, Sight, TopicSnapshot, shell_word,
-};
-use crate::source::Abilities;
-use crate::source::recording::Recording;
 
 /// One frame's view of everything. Reading is free; commands and focus go through it.
 pub struct Scene<'a> {

@@ -466,8 +466,8 @@ impl Theme {
     }
 
     /// Colour of a transaction that ended so, or has not.
-    pub fn outcome(&self, outcome: crate::inspect::TransactionOutcome) -> Color32 {
-        use crate::inspect::TransactionOutcome::*;
+    pub fn outcome(&self, outcome: klar_inspect::TransactionOutcome) -> Color32 {
+        use klar_inspect::TransactionOutcome::*;
         match outcome {
             Open => self.warning,
             Committed => self.ok,
@@ -481,8 +481,8 @@ impl Theme {
     }
 
     /// Colour of an event's severity.
-    pub fn severity(&self, severity: crate::inspect::Severity) -> Color32 {
-        use crate::inspect::Severity::*;
+    pub fn severity(&self, severity: klar_inspect::Severity) -> Color32 {
+        use klar_inspect::Severity::*;
         match severity {
             Neutral => self.accent,
             Good => self.ok,
@@ -503,17 +503,14 @@ pub fn install(ctx: &egui::Context) {
 fn fonts() -> FontDefinitions {
     let mut fonts = FontDefinitions::empty();
     let files: [(&str, &'static [u8]); 3] = [
-        (
-            "inter",
-            include_bytes!("../../assets/fonts/Inter-Regular.otf"),
-        ),
+        ("inter", include_bytes!("assets/fonts/Inter-Regular.otf")),
         (
             "inter-semibold",
-            include_bytes!("../../assets/fonts/Inter-SemiBold.otf"),
+            include_bytes!("assets/fonts/Inter-SemiBold.otf"),
         ),
         (
             "jetbrains-mono",
-            include_bytes!("../../assets/fonts/JetBrainsMono-Regular.ttf"),
+            include_bytes!("assets/fonts/JetBrainsMono-Regular.ttf"),
         ),
     ];
     for (name, bytes) in files {

@@ -3,10 +3,10 @@
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
-use crate::ids::BrokerId;
-use crate::inspect::Durability;
-use crate::metadata::configs::BadValue;
-use crate::storage::StorageError;
+use klar_base::ids::BrokerId;
+use klar_inspect::Durability;
+use klar_state::metadata::configs::BadValue;
+use klar_storage::StorageError;
 
 /// What a broker is started with.
 #[derive(Debug, Clone)]

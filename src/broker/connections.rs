@@ -4,15 +4,16 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use super::CONNECTIONS_SHOWN;
-use super::config::ConnectionFacts;
-use super::event_rate::EventRate;
-use crate::ids::{BrokerId, ConnectionId, Time};
-use crate::inspect::{
+use klar_base::ids::{BrokerId, ConnectionId, Time};
+use klar_inspect::{
     AskedApi, ConnectionEnd, ConnectionSnapshot, Contact, GONE_KEPT, Isolation, Told,
     UNKNOWN_TOPIC, is_broker_name, one_line,
 };
-use crate::wire::{ApiKey, ErrorCode};
+use klar_wire::{ApiKey, ErrorCode};
+
+use super::CONNECTIONS_SHOWN;
+use super::config::ConnectionFacts;
+use super::event_rate::EventRate;
 
 /// Characters of a client id or software name that are kept.
 const NAME_CHARS: usize = 128;

@@ -6,14 +6,14 @@
 use std::cell::Cell;
 
 use bytes::Bytes;
+use klar_base::ids::{ConnectionId, Time};
+use klar_wire::request::decode_header;
+use klar_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, Reader, Writer, response};
 
 use super::Broker;
 use super::api::{ANSWERED, api_versions};
 use super::coordinators::groups::PATIENCE_MS;
 use super::itself;
-use crate::ids::{ConnectionId, Time};
-use crate::wire::request::decode_header;
-use crate::wire::{ApiKey, DecodeError, EncodeError, ErrorCode, Reader, Writer, response};
 
 /// Topics, partitions, resources or keys one request may name. Answers are many times larger than what asks
 /// for them, so this bounds what a request can make us allocate.
@@ -207,7 +207,7 @@ impl Broker {
     /// Answers a request that had to wait and that this broker can answer by now.
     pub(super) fn answer_here(&mut self, asked: &Asked) {
         let mut reader = Reader::new(asked.body.clone().unwrap_or_default());
-        let flexible = crate::wire::apis::api(asked.api).is_flexible(asked.version);
+        let flexible = klar_wire::apis::api(asked.api).is_flexible(asked.version);
         reader.set_flexible(flexible);
         let answered = self.answer(asked, &mut reader);
         let answered = self.or_later(asked, answered);

@@ -3,10 +3,9 @@
 use std::path::PathBuf;
 
 use bytes::Bytes;
-
-use crate::ids::{BrokerId, ConnectionId};
-use crate::inspect::EventKind;
-use crate::storage::Cleaning;
+use klar_base::ids::{BrokerId, ConnectionId};
+use klar_inspect::EventKind;
+use klar_storage::Cleaning;
 
 /// What a connection to another broker is for. Each has its own, so that a long poll on one never holds up
 /// a heartbeat on another.

@@ -1,6 +1,6 @@
 //! Keeps a flood of similar events from becoming a flood of notes.
 
-use crate::ids::Time;
+use klar_base::ids::Time;
 
 /// Events of one kind told per second; of the others only the number is told.
 const EVENTS_TOLD_PER_S: u32 = 20;

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::ids::{Time, TopicId};
+use klar_base::ids::{Time, TopicId};
 
 /// Partitions all sessions together remember.
 const MAX_CACHED_PARTITIONS: usize = 200_000;

@@ -7,10 +7,10 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use klar_base::ids::{ConnectionId, Time};
 
 use super::Broker;
 use super::effect::PeerLane;
-use crate::ids::{ConnectionId, Time};
 
 const LANES: [PeerLane; 7] = [
     PeerLane::Quorum,
@@ -98,14 +98,15 @@ impl Broker {
 mod tests {
     use std::path::PathBuf;
 
+    use klar_base::ids::BrokerId;
+    use klar_inspect::Durability;
+    use klar_storage::MemoryDisk;
+    use klar_wire::messages::allocate_producer_ids::AllocateProducerIdsRequest;
+
     use super::super::effect::Effect;
     use super::super::peers::Purpose;
     use super::super::{BrokerConfig, Listener};
     use super::*;
-    use crate::ids::BrokerId;
-    use crate::inspect::Durability;
-    use crate::storage::MemoryDisk;
-    use crate::wire::messages::allocate_producer_ids::AllocateProducerIdsRequest;
 
     const ME: BrokerId = BrokerId(1);
 

@@ -10,6 +10,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use klar_base::ids::{BrokerId, ConnectionId, ProducerEpoch, ProducerId, Time};
+use klar_state::txn::STATE_TOPIC;
+use klar_storage::{FirstSequence, Marker};
+use klar_wire::messages::add_partitions_to_txn::{
+    AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnTopic,
+    AddPartitionsToTxnTransaction,
+};
+use klar_wire::{ApiKey, ErrorCode, Reader};
+
 use super::Broker;
 use super::dispatch::Asked;
 use super::effect::PeerLane;
@@ -17,14 +26,6 @@ use super::parked::Waiting;
 use super::peers::Purpose;
 use super::replicas::partition::PartitionKey;
 use super::replicas::roles::partition_of;
-use crate::ids::{BrokerId, ConnectionId, ProducerEpoch, ProducerId, Time};
-use crate::storage::{FirstSequence, Marker};
-use crate::txn::STATE_TOPIC;
-use crate::wire::messages::add_partitions_to_txn::{
-    AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnTopic,
-    AddPartitionsToTxnTransaction,
-};
-use crate::wire::{ApiKey, ErrorCode, Reader};
 
 /// The version brokers ask in.
 const VERSION: i16 = 5;
@@ -488,9 +489,10 @@ impl Broker {
 
 #[cfg(test)]
 mod tests {
+    use klar_base::ids::{LeaderEpoch, TopicId};
+    use klar_wire::records::EndMarker;
+
     use super::*;
-    use crate::ids::{LeaderEpoch, TopicId};
-    use crate::wire::records::EndMarker;
 
     fn join(verdict: Verdict) -> Join {
         let who = Transactional {

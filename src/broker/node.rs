@@ -6,18 +6,18 @@
 use std::path::PathBuf;
 
 use bytes::Bytes;
+use klar_base::ids::{BrokerEpoch, BrokerId, ConnectionId, PartitionIndex, Time, TopicId};
+use klar_inspect::EventKind;
+use klar_state::metadata::{BrokerSettings, Image};
+use klar_storage::{BrokerDir, Disk};
+use klar_wire::request::RequestHeader;
+use klar_wire::{EncodeError, Writer};
 use rand::rngs::SmallRng;
 
 use super::BrokerConfig;
 use super::effect::Effect;
 use super::itself::{Itself, lane_of};
 use super::peers::{Forward, Peers, Purpose};
-use crate::ids::{BrokerEpoch, BrokerId, ConnectionId, PartitionIndex, Time, TopicId};
-use crate::inspect::EventKind;
-use crate::metadata::{BrokerSettings, Image};
-use crate::storage::{BrokerDir, Disk};
-use crate::wire::request::RequestHeader;
-use crate::wire::{EncodeError, Writer};
 
 /// What rooms share. See the module.
 pub(super) struct Node {

@@ -6,6 +6,12 @@
 
 use std::path::Path;
 
+use klar_base::ids::{BrokerEpoch, BrokerId, Offset, Time};
+use klar_inspect::amounts::counted;
+use klar_inspect::{Durability, EventKind, Totals};
+use klar_state::metadata::{BrokerImage, BrokerSettings, Image, Record};
+use klar_state::quorum::{ElectionState, SnapshotId};
+use klar_storage::{BrokerDir, Disk, LogConfig, StorageError};
 use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
 
@@ -28,12 +34,6 @@ use super::picture::Shown;
 use super::replicas::Replicas;
 use super::ticks::Timers;
 use super::{Broker, BrokerConfig, Listener, OpenError};
-use crate::ids::{BrokerEpoch, BrokerId, Offset, Time};
-use crate::inspect::amounts::counted;
-use crate::inspect::{Durability, EventKind, Totals};
-use crate::metadata::{BrokerImage, BrokerSettings, Image, Record};
-use crate::quorum::{ElectionState, SnapshotId};
-use crate::storage::{BrokerDir, Disk, LogConfig, StorageError};
 
 /// Which security protocol each listener has.
 const PROTOCOLS: &str = "listener.security.protocol.map";

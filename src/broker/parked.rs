@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use klar_base::ids::{ConnectionId, Offset, Time};
 
 use super::api::delete_records::DeletionWait;
 use super::api::fetch::FetchWait;
@@ -15,7 +16,6 @@ use super::api::write_txn_markers::MarkersWait;
 use super::control::quorum_log::MetadataWait;
 use super::coordinators::waits::GroupWait;
 use super::dispatch::Asked;
-use crate::ids::{ConnectionId, Offset, Time};
 
 /// One request that waits.
 #[derive(Debug)]

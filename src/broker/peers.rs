@@ -7,17 +7,17 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use klar_base::ids::{BrokerId, ConnectionId, Time};
+use klar_replica::Attempt;
+use klar_state::quorum::QuorumLane;
+use klar_state::txn::Marker;
+use klar_wire::request::RequestHeader;
+use klar_wire::{ApiKey, Reader, response};
 
 use super::Broker;
 use super::dispatch::Asked;
 use super::effect::{Effect, PeerLane};
 use super::replicas::partition::PartitionKey;
-use crate::ids::{BrokerId, ConnectionId, Time};
-use crate::quorum::QuorumLane;
-use crate::replica::Attempt;
-use crate::txn::Marker;
-use crate::wire::request::RequestHeader;
-use crate::wire::{ApiKey, Reader, response};
 
 /// Milliseconds a request to the controller may take. On a busy disk it is slow without being dead, and to hang up on it
 /// would count as this broker's own death.

@@ -3,15 +3,16 @@
 
 use std::collections::BTreeMap;
 
+use klar_base::ids::{Offset, Time};
+use klar_inspect::amounts::counted;
+use klar_inspect::{Durability, EventKind};
+
 use super::Broker;
 use super::control::metadata_log;
 use super::effect::Effect;
 use super::parked::Waiting;
 use super::replicas::News;
 use super::replicas::upkeep::UPKEEP_INTERVAL_MS;
-use crate::ids::{Offset, Time};
-use crate::inspect::amounts::counted;
-use crate::inspect::{Durability, EventKind};
 
 /// Milliseconds between two looks for idle connections.
 const IDLE_INTERVAL_MS: i64 = 10_000;

@@ -4,16 +4,16 @@ use std::io::{self, ErrorKind, IsTerminal as _, Write};
 use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args, ValueEnum};
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_cluster::control::{Ask, Heard};
+use klar_formats::{FileForm, file_form};
+use klar_inspect::{Command, ExportEnd, ExportPlan, FileFormat, Isolation, one_line};
 
 use super::control::{CtlError, begin, next_line};
 use super::print::Plain;
 use super::produce::word;
 use super::start_files::absolute;
 use super::transfer;
-use crate::cluster::control::{Ask, Heard};
-use crate::formats::{FileForm, file_form};
-use crate::ids::{Offset, PartitionIndex};
-use crate::inspect::{Command, ExportEnd, ExportPlan, FileFormat, Isolation, one_line};
 
 /// What a spreadsheet wants at the beginning of a file, and nobody else.
 const BYTE_ORDER_MARK: char = '\u{feff}';

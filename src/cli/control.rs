@@ -5,6 +5,10 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Subcommand, ValueEnum};
+use klar_base::ids::{BrokerId, PartitionIndex};
+use klar_cluster::control::{Ask, Heard, socket_of};
+use klar_inspect::{Command, Done, Failure, MAX_SLOWDOWN, one_line};
+use klar_system::{LocalClient, connect};
 use serde::Deserialize;
 
 use super::consume::{self, ConsumeArguments};
@@ -17,10 +21,6 @@ use super::print::{print_json, print_line};
 use super::produce::{self, ProduceArguments};
 use super::start_files::{self, ExportArguments, ResetArguments};
 use super::transactions::{self, Transactions};
-use crate::cluster::control::{Ask, Heard, socket_of};
-use crate::ids::{BrokerId, PartitionIndex};
-use crate::inspect::{Command, Done, Failure, MAX_SLOWDOWN, one_line};
-use crate::system::{LocalClient, connect};
 
 /// What every snapshot line begins with; the rest of the line is the snapshot and one brace.
 const SNAPSHOT: &str = "{\"snapshot\":";

@@ -9,6 +9,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use clap::{ArgGroup, Args, value_parser};
+use klar_access::Access;
+use klar_cluster::copying::{CopyEnd, CopyOrder, Copying, plan_copy};
+use klar_inspect::amounts::counted;
+use klar_inspect::{
+    Compression, CopyForecast, CopyGroups, CopyPlan, CopySlice, CopyState, CopyTopic, Failure,
+    Field, FieldChange, FieldRule, MAX_LAST_RECORDS, one_line,
+};
 use serde::Deserialize;
 
 use super::consume::moment;
@@ -17,13 +24,6 @@ use super::interrupt;
 use super::options::Options;
 use super::print::{print_json, print_line};
 use super::produce::word;
-use crate::access::Access;
-use crate::cluster::copying::{CopyEnd, CopyOrder, Copying};
-use crate::inspect::amounts::counted;
-use crate::inspect::{
-    Compression, CopyForecast, CopyGroups, CopyPlan, CopySlice, CopyState, CopyTopic, Failure,
-    Field, FieldChange, FieldRule, MAX_LAST_RECORDS, one_line,
-};
 
 /// Between two looks at the copy.
 const LOOKED_EVERY: Duration = Duration::from_millis(20);
@@ -133,7 +133,7 @@ pub fn run(options: &Options, arguments: &CopyArguments) -> ExitCode {
 
 fn copy(options: &Options, arguments: &CopyArguments) -> Result<ExitCode, CtlError> {
     let order = arguments.order(options.directory().map_err(CtlError::Usage)?)?;
-    let copying = Copying::plan(order.clone(), || {});
+    let copying = plan_copy(order.clone(), Box::new(|| {}));
     // Until something is written, Ctrl-C may simply end the program.
     let is_planned = |state: &CopyState| !matches!(state, CopyState::Planning { .. });
     let planned = follow(

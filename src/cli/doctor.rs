@@ -1,13 +1,13 @@
 //! `klar ctl doctor`: where each client dialed, which addresses Metadata returned, whether it arrived there.
 
+use klar_base::ids::Time;
+use klar_inspect::{
+    Arrival, AskedApi, Checkup, ClusterSnapshot, ConnectionSnapshot, ListenerSnapshot, one_line,
+};
 use serde::Deserialize;
 
 use super::control::CtlError;
 use super::print::print_line;
-use crate::ids::Time;
-use crate::inspect::{
-    Arrival, AskedApi, Checkup, ClusterSnapshot, ConnectionSnapshot, ListenerSnapshot, one_line,
-};
 
 /// The part of a snapshot that clients are judged by.
 #[derive(Debug, Deserialize)]

@@ -6,10 +6,11 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
+use klar_broker::{is_broker_config, without_effect};
+use klar_cluster::LISTENER_SETTINGS;
+use klar_inspect::one_line;
+
 use super::initial_topics::{self, CREATE_TOPICS, InitialTopic};
-use crate::broker::{is_broker_config, without_effect};
-use crate::cluster::LISTENER_SETTINGS;
-use crate::inspect::one_line;
 
 const LISTENERS: &str = "listeners";
 const ADVERTISED: &str = "advertised.listeners";

@@ -1,12 +1,12 @@
 //! `klar ctl events`: what happened, as the window's timeline shows it.
 
 use clap::{ArgGroup, Args};
+use klar_base::ids::{BrokerId, PartitionIndex};
+use klar_inspect::{Event, EventFilter, EventForm, EventGroup, EventSubject};
 use serde::Deserialize;
 
 use super::control::{CtlError, broker, partition};
 use super::print::{print_json, print_line};
-use crate::ids::{BrokerId, PartitionIndex};
-use crate::inspect::{Event, EventFilter, EventForm, EventGroup, EventSubject};
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("about").args(["broker", "topic", "partition"])))]

@@ -1,11 +1,11 @@
 //! `klar ctl files`: the files on disk of a broker that is not running.
 
 use clap::Args;
+use klar_base::ids::BrokerId;
+use klar_inspect::{BrokerFiles, LeftFile, one_line};
 
 use super::control::{CtlError, broker};
 use super::print::{print_json, print_line};
-use crate::ids::BrokerId;
-use crate::inspect::{BrokerFiles, LeftFile, one_line};
 
 #[derive(Debug, Args)]
 pub struct FilesArguments {

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use clap::{Args, Subcommand};
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_inspect::{Command, Place, ResetRow, ResetTo, one_line};
 use serde::Deserialize;
 
 use super::control::{CtlError, carry_out, partition, snapshot};
 use super::print::print_line;
-use crate::ids::{Offset, PartitionIndex};
-use crate::inspect::{Command, Place, ResetRow, ResetTo, one_line};
 
 #[derive(Debug, Subcommand)]
 pub enum Groups {

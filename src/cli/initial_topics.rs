@@ -1,8 +1,8 @@
 //! `KAFKA_CREATE_TOPICS` of the wurstmeister image: topics that exist when klar is ready.
 
-use crate::cluster::{Cluster, going_down};
-use crate::inspect::{Command, one_line};
-use crate::wire::ErrorCode;
+use klar_cluster::{Cluster, going_down};
+use klar_inspect::{Command, one_line};
+use klar_wire::ErrorCode;
 
 pub const CREATE_TOPICS: &str = "KAFKA_CREATE_TOPICS";
 const SYNTAX: &str = "write it as NAME:PARTITIONS:REPLICAS, or NAME:PARTITIONS:REPLICAS:POLICY";

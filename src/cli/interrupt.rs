@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::cluster::Signals;
+use klar_cluster::Signals;
 
 /// Whether somebody asked this program to end, from now on. Whoever asks twice ends it at once.
 pub(super) fn listen() -> std::io::Result<Arc<AtomicBool>> {

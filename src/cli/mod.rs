@@ -34,11 +34,10 @@ use std::process::ExitCode;
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{Command, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
-use tracing_subscriber::EnvFilter;
-
-use crate::storage::DumpError;
+use klar_storage::DumpError;
 use options::Options;
 use print::Plain;
+use tracing_subscriber::EnvFilter;
 
 /// A Kafka cluster you can see through.
 #[derive(Debug, Parser)]
@@ -234,7 +233,7 @@ fn open_window(arguments: &Arguments) -> ExitCode {
 
 fn dump(file: &std::path::Path) -> ExitCode {
     let mut stdout = Plain::new(std::io::BufWriter::new(std::io::stdout().lock()));
-    let dumped = crate::storage::dump(file, &mut stdout);
+    let dumped = klar_storage::dump(file, &mut stdout);
     let dumped = dumped.and_then(|()| Ok(std::io::Write::flush(&mut stdout)?));
     match dumped {
         Ok(()) => ExitCode::SUCCESS,
@@ -249,7 +248,7 @@ fn dump(file: &std::path::Path) -> ExitCode {
     }
 }
 
-/// Logs go to stderr, filtered by `KLAR_LOG` (such as `debug` or `klar::runtime=trace`). What libraries log of the
+/// Logs go to stderr, filtered by `KLAR_LOG` (such as `debug` or `klar_runtime=trace`). What libraries log of the
 /// desktop and of directories they look into is for who asks for it.
 fn write_logs_to_stderr() {
     let filter =
@@ -258,7 +257,7 @@ fn write_logs_to_stderr() {
         .with_env_filter(filter)
         .with_writer(std::io::stderr)
         .with_target(false)
-        .with_ansi(crate::system::shows_colours())
+        .with_ansi(klar_system::shows_colours())
         .init();
 }
 
@@ -328,7 +327,7 @@ mod tests {
         let sim = help(&["klar", "sim", "--help"]);
         assert!(sim.contains("--seeds") && !sim.contains("--port"), "{sim}");
         assert!(!sim.contains("--data-dir"), "{sim}");
-        for profile in crate::lab::PROFILES {
+        for profile in klar_sim::PROFILES {
             assert!(sim.contains(profile.name), "{}", profile.name);
         }
         let kill = help(&["klar", "ctl", "kill", "--help"]);

@@ -4,11 +4,11 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
+use klar_cluster::{Advertise, ClusterConfig, MAX_BROKERS, StartExtras, StartFile};
+use klar_inspect::{Command, Durability, StartFrom};
 
 use super::environment::Environment;
 use super::initial_topics::InitialTopic;
-use crate::cluster::{Advertise, ClusterConfig, MAX_BROKERS, StartExtras, StartFile};
-use crate::inspect::{Command, Durability, StartFrom};
 
 /// The port clients try first, for a directory that had none.
 const DEFAULT_PORT: u16 = 9092;

@@ -7,9 +7,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use clap::Args;
-
-use crate::lab::{self, PLANTS, PlantRow, Profile, Watch};
-use crate::plants;
+use klar_base::plants;
+use klar_sim::{PLANTS, PlantRow, Profile, Watch};
 
 /// Plant bugs and look how soon the simulator catches them
 #[derive(Debug, Args)]
@@ -76,7 +75,7 @@ fn trace(row: &PlantRow, seed: u64) -> bool {
         })),
     };
     let _planted = plants::plant(row.plant);
-    let report = lab::run(&lab::plan(seed, row.profile()), watch);
+    let report = klar_sim::run(&klar_sim::plan(seed, row.profile()), watch);
     for violation in &report.violations {
         println!("{violation}");
     }
@@ -113,7 +112,7 @@ fn catch_all(rows: &[PlantRow], jobs: Option<usize>) -> bool {
 }
 
 /// Tries seeds on several threads; the first one that catches the bug.
-fn catch(row: &PlantRow, jobs: usize) -> Option<lab::Caught> {
+fn catch(row: &PlantRow, jobs: usize) -> Option<klar_sim::Caught> {
     let next = AtomicU64::new(1);
     // Seeds behind one that caught it need not be tried.
     let last = AtomicU64::new(row.budget);

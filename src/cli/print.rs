@@ -3,8 +3,9 @@
 use std::borrow::Cow;
 use std::io::{self, ErrorKind, Write};
 
+use klar_inspect::{plain_json, plain_text};
+
 use super::control::CtlError;
-use crate::inspect::{plain_json, plain_text};
 
 /// Prints a line in columns, which tabs part.
 pub fn print_line(line: &str) -> Result<(), CtlError> {

@@ -9,6 +9,14 @@ use std::path::{Path, PathBuf};
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, ValueEnum};
+use klar_base::ids::PartitionIndex;
+use klar_cluster::OpenFile;
+use klar_formats::{ColumnOptions, FileForm, ReadOptions, Sample, file_form, separator};
+use klar_inspect::{
+    Acks, Command, Compression, DateOrder, EndTransaction, FileReading, ImportPlan, OneTransaction,
+    PartitionBy, ProduceOne, ProducerSettings, TRANSACTION_TIMEOUT_MS, one_line,
+};
+use klar_system::make_private_dir;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -17,14 +25,6 @@ use super::control::{CtlError, order};
 use super::options::setting;
 use super::start_files::absolute;
 use super::transfer;
-use crate::cluster::OpenFile;
-use crate::formats::{ColumnOptions, FileForm, ReadOptions, Sample, file_form, separator};
-use crate::ids::PartitionIndex;
-use crate::inspect::{
-    Acks, Command, Compression, DateOrder, EndTransaction, FileReading, ImportPlan, OneTransaction,
-    PartitionBy, ProduceOne, ProducerSettings, TRANSACTION_TIMEOUT_MS, one_line,
-};
-use crate::system::make_private_dir;
 
 #[derive(Debug, Args)]
 pub struct ProduceArguments {

@@ -3,13 +3,13 @@
 use std::io::Write as _;
 use std::process::ExitCode;
 
+use klar_cluster::{Cluster, ClusterEnd, PortChoice, going_down};
+use klar_inspect::{one_line, open_to_others};
+use klar_system::shows_colours;
 use serde::Serialize;
 
 use super::initial_topics;
 use super::options::Options;
-use crate::cluster::{Cluster, ClusterEnd, PortChoice, going_down};
-use crate::inspect::{one_line, open_to_others};
-use crate::system::shows_colours;
 
 /// Exit code when a broker crashed, as sysexits calls an internal error.
 const CRASHED: u8 = 70;

@@ -14,9 +14,9 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use klar_sim::{PROFILES, Profile, Report, SOMETIMES, Schedule, Tally, Watch};
 
 use super::interrupt;
-use crate::lab::{self, PROFILES, Profile, Report, SOMETIMES, Schedule, Tally, Watch};
 
 /// Every so many seeds, one runs twice.
 const TWICE_EVERY: u64 = 100;
@@ -75,7 +75,7 @@ pub fn run(arguments: &Sim) -> ExitCode {
     if arguments.plan {
         println!(
             "{}",
-            lab::plan(arguments.from, &arguments.profile).to_json()
+            klar_sim::plan(arguments.from, &arguments.profile).to_json()
         );
         return ExitCode::SUCCESS;
     }
@@ -115,7 +115,7 @@ fn replay(file: &Path, arguments: &Sim) -> Result<bool, String> {
             println!("{number:>8} {ms:>6} ms  {line}");
         }));
     }
-    let report = lab::run(&schedule, watch);
+    let report = klar_sim::run(&schedule, watch);
     for violation in &report.violations {
         println!("{violation}");
     }
@@ -179,10 +179,10 @@ fn try_seed(seed: u64, profile: &Profile) -> (Report, bool) {
 fn panicked(seed: u64, payload: &(dyn Any + Send)) -> Report {
     Report {
         seed,
-        violations: vec![lab::Violation {
+        violations: vec![klar_sim::Violation {
             event: 0,
             kind: "panic of the lab".to_owned(),
-            what: lab::panic_message(payload),
+            what: klar_sim::panic_message(payload),
         }],
         events: 0,
         hash: 0,
@@ -191,13 +191,13 @@ fn panicked(seed: u64, payload: &(dyn Any + Send)) -> Report {
 }
 
 fn try_planned(seed: u64, profile: &Profile) -> (Report, bool) {
-    let schedule = lab::plan(seed, profile);
-    let mut report = lab::run(&schedule, Watch::default());
+    let schedule = klar_sim::plan(seed, profile);
+    let mut report = klar_sim::run(&schedule, Watch::default());
     let twice = seed.is_multiple_of(TWICE_EVERY);
     if twice {
-        let again = lab::run(&schedule, Watch::default());
+        let again = klar_sim::run(&schedule, Watch::default());
         if again.hash != report.hash {
-            report.violations.push(lab::Violation {
+            report.violations.push(klar_sim::Violation {
                 event: report.events,
                 kind: "not the same twice".to_owned(),
                 what: format!("hashes {:016x} and {:016x}", report.hash, again.hash),
@@ -294,16 +294,16 @@ fn tell_failure(arguments: &Sim, count: u64, report: &Report, ended: &AtomicBool
     for violation in &report.violations {
         println!("  {violation}");
     }
-    let Ok(schedule) = catch_unwind(|| lab::plan(report.seed, &arguments.profile)) else {
+    let Ok(schedule) = catch_unwind(|| klar_sim::plan(report.seed, &arguments.profile)) else {
         println!("  its schedule cannot be made");
         return;
     };
     let fails = |smaller: &Schedule| {
         let ended = ended.load(Ordering::Relaxed);
-        !ended && lab::run(smaller, Watch::default()).kind() == Some(kind.as_str())
+        !ended && klar_sim::run(smaller, Watch::default()).kind() == Some(kind.as_str())
     };
-    let small = lab::shrink(&schedule, SHRINK_TRIES, fails);
-    let again = lab::run(&small, Watch::default());
+    let small = klar_sim::shrink(&schedule, SHRINK_TRIES, fails);
+    let again = klar_sim::run(&small, Watch::default());
     let name = format!("klar-sim-{}-{}.json", arguments.profile.name, report.seed);
     let path = arguments.keep.join(name);
     if let Err(error) = std::fs::write(&path, small.to_json()) {

@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use klar_inspect::{Command, StartFrom};
 
 use super::control::{CtlError, carry_out, unsure};
 use super::print::print_line;
-use crate::inspect::{Command, StartFrom};
 
 #[derive(Debug, Args)]
 pub struct ExportArguments {

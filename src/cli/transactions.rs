@@ -6,15 +6,15 @@ use std::path::Path;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand, ValueEnum};
+use klar_base::ids::{Offset, PartitionIndex, ProducerEpoch, ProducerId, Time};
+use klar_inspect::{
+    Command, EndTransaction, OpenTransaction, ProducerPlan, ProducerSettings,
+    TRANSACTION_TIMEOUT_MS, TransactionSnapshot, TransactionalPlan, one_line,
+};
 use serde::{Deserialize, Serialize};
 
 use super::control::{CtlError, order, partition, snapshot};
 use super::print::{print_json, print_line};
-use crate::ids::{Offset, PartitionIndex, ProducerEpoch, ProducerId, Time};
-use crate::inspect::{
-    Command, EndTransaction, OpenTransaction, ProducerPlan, ProducerSettings,
-    TRANSACTION_TIMEOUT_MS, TransactionSnapshot, TransactionalPlan, one_line,
-};
 
 #[derive(Debug, Subcommand)]
 pub enum Transactions {
@@ -380,9 +380,10 @@ fn print_hanging(picture: &Picture, hanging: &[Hanging<'_>], json: bool) -> Resu
 
 #[cfg(test)]
 mod tests {
+    use klar_base::ids::BrokerId;
+    use klar_inspect::TransactionState;
+
     use super::*;
-    use crate::ids::BrokerId;
-    use crate::inspect::TransactionState;
 
     fn open(producer: i64, minutes_ago: i64) -> OpenTransaction {
         OpenTransaction {

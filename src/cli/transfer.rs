@@ -6,13 +6,13 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
+use klar_inspect::amounts::counted;
+use klar_inspect::{Command, TransferSnapshot, TransferState};
 use serde::Deserialize;
 
 use super::control::{CtlError, carry_out, snapshot};
 use super::interrupt;
 use super::print::print_line;
-use crate::inspect::amounts::counted;
-use crate::inspect::{Command, TransferSnapshot, TransferState};
 
 /// Between two looks whether somebody pressed Ctrl-C.
 const LOOKED_EVERY: Duration = Duration::from_millis(50);

@@ -3,15 +3,16 @@
 use std::path::Path;
 use std::process::ExitCode;
 
+use klar_access::Profile;
+use klar_app::{RunError, Saved, WindowOptions};
+use klar_cluster::sources::{LiveSource, REMOTE_BACKEND};
+use klar_cluster::{Cluster, PortChoice};
+use klar_source::recorded::RecordedSource;
+use klar_source::recording::Recording;
+use klar_system::leave_own_console;
+
 use super::options::Options;
 use super::serve;
-use crate::access::Profile;
-use crate::app::{self, RunError, Saved, WindowOptions};
-use crate::cluster::{Cluster, PortChoice};
-use crate::source::live::LiveSource;
-use crate::source::recorded::RecordedSource;
-use crate::source::recording::Recording;
-use crate::system::leave_own_console;
 
 /// Where this program says why no window opened.
 #[derive(Clone, Copy)]
@@ -24,7 +25,7 @@ impl Complaints {
     fn say(self, why: &str) {
         eprintln!("klar: {why}");
         if self.unread {
-            app::desktop::message::show(why);
+            klar_app::desktop::message::show(why);
         }
     }
 }
@@ -40,7 +41,7 @@ pub fn replay(file: &Path) -> ExitCode {
             recording: Some(recording),
             ..WindowOptions::for_this_user()
         };
-        app::run(Box::new(source), options).map_err(|error| error.to_string())
+        klar_app::run(Box::new(source), REMOTE_BACKEND, options).map_err(|error| error.to_string())
     });
     match shown {
         Ok(()) => ExitCode::SUCCESS,
@@ -55,14 +56,14 @@ pub fn replay(file: &Path) -> ExitCode {
 pub fn run(options: &Options, lesson: Option<&str>) -> ExitCode {
     let unread = leave_own_console();
     let complaints = Complaints { unread };
-    let lesson = match lesson.map(app::state::lessons::find).transpose() {
+    let lesson = match lesson.map(klar_app::state::lessons::find).transpose() {
         Ok(lesson) => lesson,
         Err(error) => {
             complaints.say(&error);
             return ExitCode::FAILURE;
         }
     };
-    if !app::desktop::run::has_display() {
+    if !klar_app::desktop::run::has_display() {
         if lesson.is_some() {
             eprintln!(
                 "klar: {}, and an experiment needs a window.",
@@ -127,7 +128,7 @@ fn show_another(options: &Options, profile: Profile) -> Result<ExitCode, String>
         Err(error) if error.wants.is_some() => None,
         Err(error) => return Err(error.sentence),
     };
-    if !app::desktop::run::has_display() {
+    if !klar_app::desktop::run::has_display() {
         let why = RunError::NoDisplay;
         return Err(format!("{why}, and --connect and --config need a window."));
     }
@@ -160,5 +161,6 @@ fn show(cluster: &Cluster, options: &Options, mut window: WindowOptions) -> Resu
     window.awaited = apply.and_then(|command| cluster.link.send(command));
     window.data_dir = Some(cluster.facts.dir.clone());
     let source = LiveSource::new(cluster.link.clone());
-    app::run(Box::new(source), window).inspect_err(|_| cluster.return_when_stopped())
+    klar_app::run(Box::new(source), REMOTE_BACKEND, window)
+        .inspect_err(|_| cluster.return_when_stopped())
 }

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use klar_base::ids::{BrokerId, LeaderEpoch, PartitionIndex, TopicId};
+use klar_wire::messages::metadata::{MetadataResponse, MetadataResponseTopic};
+
 use super::Address;
-use crate::ids::{BrokerId, LeaderEpoch, PartitionIndex, TopicId};
-use crate::wire::messages::metadata::{MetadataResponse, MetadataResponseTopic};
 
 /// The newest Metadata answers, put together.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -128,8 +129,9 @@ impl TopicView {
 
 #[cfg(test)]
 mod tests {
+    use klar_wire::messages::metadata::MetadataResponsePartition;
+
     use super::*;
-    use crate::wire::messages::metadata::MetadataResponsePartition;
 
     fn answer(id: u8, leader_id: i32, leader_epoch: i32) -> MetadataResponse {
         let partition = MetadataResponsePartition {

@@ -1,9 +1,8 @@
 //! Why a request to a cluster failed.
 
+use klar_inspect::Failure;
+use klar_wire::ErrorCode;
 use thiserror::Error;
-
-use crate::inspect::Failure;
-use crate::wire::ErrorCode;
 
 /// Why a request failed for good, after the retries it was worth.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]

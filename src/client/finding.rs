@@ -1,10 +1,11 @@
 //! FindCoordinator: the request for the coordinator of a group or a transactional id, and its answer.
 
+use klar_base::ids::BrokerId;
+use klar_wire::ErrorCode;
+use klar_wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
+
 use super::Address;
 use super::links::Answer;
-use crate::ids::BrokerId;
-use crate::wire::ErrorCode;
-use crate::wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
 
 /// First version of FindCoordinator that asks for several at once.
 const FIRST_BATCHED: i16 = 4;

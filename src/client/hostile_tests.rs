@@ -1,13 +1,13 @@
 //! The machines against a broker that answers anything: no panic, no spin, an end to every request.
 
 use bytes::Bytes;
+use klar_base::ids::{Offset, PartitionIndex, Time, TopicId};
+use klar_inspect::{Isolation, ProducerSettings};
+use klar_wire::ApiKey;
 use proptest::prelude::*;
 
 use super::tests::{Rig, START_MS, Scripted, links, record};
 use super::*;
-use crate::ids::{Offset, PartitionIndex, Time, TopicId};
-use crate::inspect::{Isolation, ProducerSettings};
-use crate::wire::ApiKey;
 
 /// What a hostile broker does with one request.
 #[derive(Debug, Clone)]

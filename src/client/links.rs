@@ -8,13 +8,13 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
+use klar_base::ids::{BrokerId, Time, TopicId};
+use klar_wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
+use klar_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
+use klar_wire::request::RequestHeader;
+use klar_wire::{ApiKey, EncodeError, ErrorCode, Reader, Writer, apis, response};
 
 use super::{Address, ClusterView, LinksConfig, TopicView};
-use crate::ids::{BrokerId, Time, TopicId};
-use crate::wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
-use crate::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
-use crate::wire::request::RequestHeader;
-use crate::wire::{ApiKey, EncodeError, ErrorCode, Reader, Writer, apis, response};
 
 /// One connection of one machine; never used for another one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -506,7 +506,7 @@ impl Links {
         };
         link.state = LinkState::Ready;
         link.since = now;
-        let range = |api: &crate::wire::messages::api_versions::ApiVersion| {
+        let range = |api: &klar_wire::messages::api_versions::ApiVersion| {
             (api.api_key, (api.min_version, api.max_version))
         };
         link.versions = answer.api_keys.iter().map(range).collect();

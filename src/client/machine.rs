@@ -1,9 +1,9 @@
 //! [`Machine`] is a client's interface to its driver. [`OverLinks`] is the part of it that all clients here share.
 
 use bytes::Bytes;
+use klar_base::ids::Time;
 
 use super::links::{Action, Answer, LinkId, Links, Ticket};
-use crate::ids::Time;
 
 /// A client that a driver with sockets and a clock (or the lab) keeps going.
 pub trait Machine {

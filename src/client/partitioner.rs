@@ -5,11 +5,10 @@
 
 use std::collections::BTreeMap;
 
+use klar_base::ids::PartitionIndex;
+use klar_wire::records::partition_for_key;
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
-
-use crate::ids::PartitionIndex;
-use crate::wire::records::partition_for_key;
 
 /// Chooses partitions for one producer.
 #[derive(Debug)]

@@ -5,10 +5,9 @@
 
 use std::fmt::Write as _;
 
+use klar_base::ids::Time;
 use rand::Rng;
 use thiserror::Error;
-
-use crate::ids::Time;
 
 /// A template, parsed.
 #[derive(Debug, Clone, PartialEq)]
@@ -248,9 +247,10 @@ fn write_uuid(bits: u128, out: &mut String) -> std::fmt::Result {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use rand::SeedableRng as _;
     use rand::rngs::SmallRng;
+
+    use super::*;
 
     fn render(text: &str) -> String {
         let mut random = SmallRng::seed_from_u64(7);

@@ -3,18 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
+use klar_base::ids::{LeaderEpoch, Offset, PartitionIndex, Time, TopicId};
+use klar_inspect::{Acks, Compression, ProducerSettings};
+use klar_wire::messages::*;
+use klar_wire::records::{
+    BatchBuilder, BatchHeader, ProducedRules, batches, set_base, validate_produced,
+};
+use klar_wire::request::decode_header;
+use klar_wire::{ApiKey, ErrorCode, Reader, Writer, apis, response};
 
 use super::group::tests::coordinator::{Group, Request};
 use super::transaction_tests::Coordinator;
 use super::*;
-use crate::ids::{LeaderEpoch, Offset, PartitionIndex, Time, TopicId};
-use crate::inspect::{Acks, Compression, ProducerSettings};
-use crate::wire::messages::*;
-use crate::wire::records::{
-    BatchBuilder, BatchHeader, ProducedRules, batches, set_base, validate_produced,
-};
-use crate::wire::request::decode_header;
-use crate::wire::{ApiKey, ErrorCode, Reader, Writer, apis, response};
 
 pub const FIRST_PORT: u16 = 9001;
 
@@ -282,7 +282,7 @@ impl Scripted {
         }
         let header = match validate_produced(records, &rules) {
             Ok(header) => header,
-            Err(crate::wire::records::Refusal::TooLarge { .. }) => {
+            Err(klar_wire::records::Refusal::TooLarge { .. }) => {
                 return (ErrorCode::MessageTooLarge, -1);
             }
             Err(_) => return (ErrorCode::CorruptMessage, -1),
@@ -611,7 +611,7 @@ fn records_reach_the_partition_of_their_key_on_its_leader_in_every_codec_and_ack
             assert_each_once(&rig.cluster, "t", 1000);
             for (partition, _, value) in stored(&rig.cluster, "t") {
                 let key = String::from_utf8(value).unwrap().replace("value", "key");
-                let wanted = crate::wire::records::partition_for_key(key.as_bytes(), 5);
+                let wanted = klar_wire::records::partition_for_key(key.as_bytes(), 5);
                 assert_eq!(PartitionIndex(partition), wanted);
             }
         }
@@ -846,7 +846,7 @@ fn read(rig: &mut Rig, start: Start, count: usize) -> Vec<(i64, Vec<u8>)> {
             let ConsumerEvent::Records(fetched) = event else {
                 continue;
             };
-            let keep = |record: &crate::wire::records::Record<'_>| {
+            let keep = |record: &klar_wire::records::Record<'_>| {
                 read.push((record.offset.0, record.value.unwrap().to_vec()));
             };
             fetched.visit(1 << 20, keep).unwrap();

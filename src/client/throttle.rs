@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::ids::{BrokerId, Time};
+use klar_base::ids::{BrokerId, Time};
 
 /// The longest wait that one answer can ask for, milliseconds.
 const MAX_THROTTLE_MS: i32 = 300_000;

@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use klar_base::ids::{LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId};
+use klar_inspect::{Isolation, ProducerSettings};
+use klar_wire::messages::*;
+use klar_wire::records::BatchBuilder;
+use klar_wire::{ApiKey, ErrorCode, Reader, Writer};
+
 use super::tests::{Rig, Scripted, links, record};
 use super::*;
-use crate::ids::{LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId};
-use crate::inspect::{Isolation, ProducerSettings};
-use crate::wire::messages::*;
-use crate::wire::records::BatchBuilder;
-use crate::wire::{ApiKey, ErrorCode, Reader, Writer};
 
 const PRODUCER_ID: i64 = 500;
 

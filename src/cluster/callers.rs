@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use klar_inspect::{CommandId, Outcome};
+
 use super::concluded::Concluded;
 use super::link::Reply;
-use crate::inspect::{CommandId, Outcome};
 
 pub struct Callers {
     next_command: Arc<AtomicU64>,

@@ -5,6 +5,9 @@
 
 use std::net::SocketAddr;
 
+use klar_base::ids::Time;
+use klar_client::{Address, LinkId, Machine};
+use klar_inspect::{BrowseQuery, Command, CommandId, Failure};
 use tokio::sync::mpsc;
 
 use super::admin::groups::Groups;
@@ -16,9 +19,6 @@ use super::consuming::Consuming;
 use super::picture::fuse::Panels;
 use super::producing::Producing;
 use super::wires::{Client, Happened, WireEvent, Wires, links};
-use crate::client::{Address, LinkId, Machine};
-use crate::ids::Time;
-use crate::inspect::{BrowseQuery, Command, CommandId, Failure};
 
 /// Everything that runs commands.
 pub struct Commands {

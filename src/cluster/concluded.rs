@@ -1,6 +1,6 @@
 //! How a command ended.
 
-use crate::inspect::{CommandId, Done, Failure};
+use klar_inspect::{CommandId, Done, Failure};
 
 /// How a command ended.
 #[derive(Debug, Clone, PartialEq)]

@@ -7,6 +7,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use klar_base::ids::BrokerId;
+use klar_inspect::{BrokerFiles, ClusterSnapshot, Command, Done, ExportPlan, Failure, Isolation};
+use klar_system::{LocalAcceptor, LocalListener, LocalStream, local_path};
 use serde::{Deserialize, Serialize};
 use tokio::io::{
     AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader,
@@ -15,9 +18,6 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::spawn_local;
 
 use super::{Request, link};
-use crate::ids::BrokerId;
-use crate::inspect::{BrokerFiles, ClusterSnapshot, Command, Done, ExportPlan, Failure, Isolation};
-use crate::system::{LocalAcceptor, LocalListener, LocalStream, local_path};
 
 /// The socket's name in the data directory.
 pub const SOCKET: &str = "ctl.sock";

@@ -8,6 +8,11 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use klar_base::ids::{BrokerId, Time};
+use klar_inspect::{
+    ClusterSnapshot, Command, CommandId, EndTransaction, EventKind, Failure, Focus,
+};
+use klar_runtime::{Clock, Ended, Told};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
@@ -26,11 +31,6 @@ use super::start_file::StartFiles;
 use super::transfers::Transfers;
 use super::wires::{Happened, Wires};
 use super::{ClusterEnd, ClusterFacts};
-use crate::ids::{BrokerId, Time};
-use crate::inspect::{
-    ClusterSnapshot, Command, CommandId, EndTransaction, EventKind, Failure, Focus,
-};
-use crate::runtime::{Clock, Ended, Told};
 
 /// Everything the cluster knows.
 pub struct Core {

@@ -8,9 +8,10 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use klar_storage::DirLock;
+use klar_system::{exact, owner, patiently};
+
 use super::chance;
-use crate::storage::DirLock;
-use crate::system::{exact, owner, patiently};
 
 /// Says that a directory goes with its cluster.
 const MARK: &str = ".ephemeral";

@@ -6,17 +6,17 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use tokio::sync::{mpsc, oneshot, watch};
-
-use super::blocking;
-use crate::access::Access;
-use crate::client::Address;
-use crate::ids::BrokerId;
-use crate::inspect::{
+use klar_access::Access;
+use klar_base::ids::BrokerId;
+use klar_client::Address;
+use klar_inspect::{
     BrokerFiles, ClusterSnapshot, Command, CommandId, Done, ExportPlan, Failure, Focus, Isolation,
     Made, Sight, StartFrom,
 };
-use crate::runtime::{Clock, Course};
+use klar_runtime::{Clock, Course};
+use tokio::sync::{mpsc, oneshot, watch};
+
+use super::blocking;
 
 /// Requests not yet taken by the cluster's thread.
 pub const REQUESTS_QUEUED: usize = 1_024;

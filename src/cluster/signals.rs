@@ -2,30 +2,30 @@
 
 use std::time::Duration;
 
+use klar_system::StopSignals;
 use tokio::sync::mpsc;
 use tokio::task::spawn_local;
 
 use super::link::Request;
-use crate::system::StopSignals;
 
 /// Signals this close together are one request: `timeout` sends its signal to the program and to its whole group.
 const ONE_REQUEST: Duration = Duration::from_secs(1);
 
 /// The signals that stop klar, heard from the moment this is made.
-pub(crate) struct Signals(StopSignals);
+pub struct Signals(StopSignals);
 
 impl Signals {
-    pub(crate) fn listen() -> std::io::Result<Signals> {
+    pub fn listen() -> std::io::Result<Signals> {
         StopSignals::listen().map(Signals)
     }
 
     /// The next one's name.
-    pub(crate) async fn next(&mut self) -> &'static str {
+    pub async fn next(&mut self) -> &'static str {
         self.0.next().await
     }
 
     /// Waits for another request, after [`Signals::next`] has returned.
-    pub(crate) async fn next_request(&mut self) {
+    pub async fn next_request(&mut self) {
         tokio::time::sleep(ONE_REQUEST).await;
         // New listeners do not hear the signals of the last second.
         if let Ok(fresh) = Signals::listen() {

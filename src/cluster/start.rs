@@ -7,6 +7,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
+use klar_base::ids::{BrokerId, Time, TopicId};
+use klar_broker::{BrokerSettings, without_effect};
+use klar_inspect::{Durability, EventKind, Focus, one_line, shell_word};
+use klar_runtime::{BindError, Clock, Ended, Told, connections_allowed, raise_limit};
+use klar_storage::{DirLock, Identity, Ports, RealDisk, Roster, StorageError};
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::sync::{mpsc, watch};
 
@@ -26,12 +31,6 @@ use super::{
     Cluster, ClusterConfig, ClusterEnd, ClusterFacts, ClusterLink, MAX_BROKERS, PortChoice,
     Running, StartExtras, TIME_LIMIT, chance, ephemeral,
 };
-use crate::broker::{BrokerSettings, without_effect};
-use crate::ids::{BrokerId, Time, TopicId};
-use crate::inspect::{Durability, EventKind, Focus, one_line, shell_word};
-use crate::runtime::{BindError, Clock, Ended, Told, connections_allowed, raise_limit};
-use crate::storage::{DirLock, Identity, Ports, RealDisk, Roster, StorageError};
-use crate::system;
 
 /// Brokers that vote for the controller; those beyond only follow.
 const MAX_VOTERS: u32 = 5;
@@ -418,7 +417,7 @@ impl Home {
             lock: None,
             dir,
         };
-        system::make_private_dir(&home.dir).map_err(|cause| StartError::Directory {
+        klar_system::make_private_dir(&home.dir).map_err(|cause| StartError::Directory {
             dir: home.dir.display().to_string(),
             cause,
         })?;
@@ -430,7 +429,7 @@ impl Home {
             }
         }
         // A path that does not depend on where the program was started.
-        home.dir = system::absolute(&home.dir)?;
+        home.dir = klar_system::absolute(&home.dir)?;
         if ephemeral {
             ephemeral::mark(&home.dir)?;
             let own = home.dir.clone();

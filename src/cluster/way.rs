@@ -7,6 +7,11 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use klar_access::Access;
+use klar_base::ids::Time;
+use klar_client::{Address, LinksConfig, Machine};
+use klar_inspect::{ClusterSnapshot, Command, Done, Failure};
+use klar_runtime::{Clock, Course};
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
@@ -14,11 +19,6 @@ use tokio::time::Instant;
 use super::commands::tell;
 use super::link::{Reach, Request, going_down};
 use super::wires::{Client, EVENTS_QUEUED, Happened, Wires, links};
-use crate::access::Access;
-use crate::client::{Address, LinksConfig, Machine};
-use crate::ids::Time;
-use crate::inspect::{ClusterSnapshot, Command, Done, Failure};
-use crate::runtime::{Clock, Course};
 
 /// How long an errand waits for something that is about to happen.
 const PATIENCE: Duration = Duration::from_secs(15);

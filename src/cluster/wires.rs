@@ -8,13 +8,12 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 
 use bytes::{Bytes, BytesMut};
+use klar_access::{Access, Trouble, failure};
+use klar_client::{Action, Address, LinkId, LinksConfig};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufWriter};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, spawn_local};
-
-use crate::access::{Access, Trouble, failure};
-use crate::client::{Action, Address, LinkId, LinksConfig};
 
 /// One of klar's own clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

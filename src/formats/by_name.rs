@@ -2,6 +2,7 @@
 //! keep their bytes.
 
 use encoding_rs::X_USER_DEFINED;
+use klar_inspect::{Column, FileFormat, FileReading};
 
 use super::encoding::{self, Decoding};
 use super::lines::Lines;
@@ -9,7 +10,6 @@ use super::meaning::Meaning;
 use super::reader::{self, Source};
 use super::sample::{find_format, json_format};
 use super::{FileRecord, RecordReader, Wrong, json, sample};
-use crate::inspect::{Column, FileFormat, FileReading};
 
 /// A reader for the whole file, and what the user should know about it.
 pub struct PreparedReader {

@@ -1,12 +1,13 @@
 //! Detects from the names and the first fields of columns what each becomes in a record.
 
+use klar_inspect::{Column, ColumnUse, FileReading};
+
 use super::dumps::DumpFormat;
 use super::meaning::Meaning;
 use super::names::TimeFields;
 use super::numbers::{self, Numbers};
 use super::times::{self, Dates};
 use super::{Wrong, names};
-use crate::inspect::{Column, ColumnUse, FileReading};
 
 /// The columns of a sample, or the members of its objects, with all their fields as text.
 pub struct Columns<'a> {

@@ -2,9 +2,10 @@
 //!
 //! A dump is recognized by the names of its members, and each member then means what its tool means by it.
 
+use klar_inspect::{Column, ColumnUse};
+
 use super::meaning::{Header, decoded, headers_of};
 use super::{FileRecord, Wrong, json, names};
-use crate::inspect::{Column, ColumnUse};
 
 /// The tool that wrote a file of records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

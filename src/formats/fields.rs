@@ -5,10 +5,10 @@
 
 use std::collections::BTreeSet;
 
+use klar_inspect::{Field, FieldChange, FieldRule};
 use ring::hmac;
 
 use super::{FileRecord, json};
-use crate::inspect::{Field, FieldChange, FieldRule};
 
 /// How deep a path follows objects and arrays.
 const MAX_DEPTH: usize = 64;

@@ -4,13 +4,13 @@ use std::mem;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use klar_base::ids::PartitionIndex;
+use klar_inspect::{Column, ColumnUse};
 
 use super::dumps::DumpFormat;
 use super::numbers::Numbers;
 use super::times::Dates;
 use super::{FileRecord, Wrong, json, names, writer};
-use crate::ids::PartitionIndex;
-use crate::inspect::{Column, ColumnUse};
 
 /// Uses that one column at most can have; date and time of day may stand in two.
 pub const ALONE: [ColumnUse; 3] = [ColumnUse::Key, ColumnUse::Value, ColumnUse::Partition];

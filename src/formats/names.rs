@@ -1,6 +1,6 @@
 //! Infers the role of a column from its name.
 
-use crate::inspect::{Column, ColumnUse};
+use klar_inspect::{Column, ColumnUse};
 
 /// Ends the name of a column that holds bytes as base64.
 pub const BASE64: &str = "_base64";

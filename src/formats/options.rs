@@ -1,7 +1,8 @@
 //! How a user asks for a file to be read: the options that `klar ctl produce --file` and start files share.
 
+use klar_inspect::{Column, ColumnUse, DateOrder, FileFormat, FileReading};
+
 use super::{Sample, Wrong, sample};
-use crate::inspect::{Column, ColumnUse, DateOrder, FileFormat, FileReading};
 
 /// What is not given here is detected from the beginning of the file.
 #[derive(Debug, Clone, Default)]
@@ -152,8 +153,9 @@ fn is_alone(is: ColumnUse) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use ColumnUse::{Ignored, Key, Member, Number, Timestamp, Value};
+
+    use super::*;
 
     fn chosen(found: &[ColumnUse], chosen: &[(&str, ColumnUse)]) -> Result<Vec<ColumnUse>, String> {
         let columns = ["id", "at", "name", "price"].iter().zip(found);

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use encoding_rs::{Encoding, X_USER_DEFINED};
+use klar_inspect::FileReading;
 
 use super::dumps;
 use super::encoding::Decoding;
@@ -13,7 +14,6 @@ use super::rows::{Row, Rows, Step};
 use super::sample::{Found, find_out};
 use super::table::{Kind, Layout};
 use super::{FileRecord, SAMPLE_BYTES, Wrong, excerpt};
-use crate::inspect::FileReading;
 
 /// Rows below the records that are kept until the file ends.
 const MOST_BELOW: usize = 20;

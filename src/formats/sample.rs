@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use encoding_rs::{Encoding, UTF_8, X_USER_DEFINED};
+use klar_inspect::{Column, ColumnUse, FileFormat, FileReading};
 
 use super::columns::Columns;
 use super::dumps::{self, DumpFormat};
@@ -14,7 +15,6 @@ use super::reader::{Source, Table};
 use super::rows::Row;
 use super::table::{self, Kind};
 use super::{COLUMNS, FileRecord, RecordReader, Wrong, names};
-use crate::inspect::{Column, ColumnUse, FileFormat, FileReading};
 
 /// Records that a sample shows.
 const RECORDS: usize = 50;
@@ -44,7 +44,7 @@ pub struct Sample {
 
 impl Sample {
     /// Adds the caller's option for a table without column names to the note that a line was taken for them.
-    pub(crate) fn name_header_option(&mut self, option: &str) {
+    pub fn name_header_option(&mut self, option: &str) {
         let mut notes = self.notes.iter_mut();
         if let Some(note) = notes.find(|note| note.ends_with(table::READ_AS_NAMES)) {
             *note += &format!(" If it is a record, use {option}.");

@@ -2,10 +2,10 @@
 
 use jiff::civil::DateTime;
 use jiff::tz::{Offset, TimeZone};
+use klar_base::ids::Time;
+use klar_inspect::DateOrder;
 
 use super::Wrong;
-use crate::ids::Time;
-use crate::inspect::DateOrder;
 
 const AS_ISO: &str = "write it as 2026-01-31T12:00:00Z";
 const MONTHS: [&str; 12] = [

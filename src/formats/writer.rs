@@ -2,10 +2,10 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use klar_base::ids::{Offset, Time};
+use klar_inspect::FileFormat;
 
 use super::{FileRecord, json, lines, names};
-use crate::ids::{Offset, Time};
-use crate::inspect::FileFormat;
 
 /// Excel reads a table as UTF-8 only if it begins with a byte-order mark.
 const BYTE_ORDER_MARK: char = '\u{feff}';

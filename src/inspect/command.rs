@@ -2,13 +2,13 @@
 
 use std::path::PathBuf;
 
+use klar_base::ids::{BrokerId, Offset, PartitionIndex};
 use serde::{Deserialize, Serialize};
 
 use super::{
     ConsumerPlan, EndTransaction, ExportPlan, ImportPlan, IsolatedPlan, Isolation, OneTransaction,
     StartFrom, TransactionalPlan,
 };
-use crate::ids::{BrokerId, Offset, PartitionIndex};
 
 /// Identifies a command so that its outcome can be found in a later snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

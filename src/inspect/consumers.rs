@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
 use serde::{Deserialize, Serialize};
 
 use super::Failure;
 use super::known::{self, Known};
-use crate::ids::{BrokerId, Offset, PartitionIndex, Time};
 
 /// What one consumer does.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

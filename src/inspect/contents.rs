@@ -4,10 +4,10 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId};
 use serde::{Deserialize, Serialize};
 
 use super::BrowseQuery;
-use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId};
 
 /// What the window looks at; pictures contain record contents only for this.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -42,7 +42,8 @@ pub struct RecordFocus {
 }
 
 impl RecordFocus {
-    pub(crate) fn absent(&self, why: impl Into<String>) -> RecordAnswer {
+    #[doc(hidden)]
+    pub fn absent(&self, why: impl Into<String>) -> RecordAnswer {
         RecordAnswer::Absent {
             partition: self.partition,
             offset: self.offset,
@@ -51,7 +52,8 @@ impl RecordFocus {
     }
 
     /// The answer if its offset is not among those of the log.
-    pub(crate) fn outside(&self, Range { start, end }: Range<Offset>) -> Option<RecordAnswer> {
+    #[doc(hidden)]
+    pub fn outside(&self, Range { start, end }: Range<Offset>) -> Option<RecordAnswer> {
         let why = if self.offset < start {
             format!("The log starts at offset {start}: what was before is deleted.")
         } else if self.offset >= end {

@@ -7,11 +7,11 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use klar_base::ids::{BrokerId, Time};
 use serde::{Deserialize, Serialize};
 
 use super::second_dial::remedy;
 use super::{ClusterSnapshot, ConnectionSnapshot, Isolation, ListenerSnapshot};
-use crate::ids::{BrokerId, Time};
 
 /// Connections that ended which a broker remembers.
 pub const GONE_KEPT: usize = 64;
@@ -498,9 +498,10 @@ fn fine(checkup: &Checkup) -> String {
 
 #[cfg(test)]
 mod tests {
+    use klar_base::ids::ConnectionId;
+
     use super::*;
-    use crate::ids::ConnectionId;
-    use crate::inspect::ListenerPort;
+    use crate::ListenerPort;
 
     const NOW: Time = Time(100_000_000);
 
@@ -723,7 +724,7 @@ mod tests {
         assert_eq!(checkup.finding, Finding::MissingTopic);
         assert!(checkup.means.contains("topic ordres"), "{}", checkup.means);
         // Once it is there, the client is judged by what it does.
-        let topic = crate::inspect::TopicSnapshot {
+        let topic = crate::TopicSnapshot {
             name: "ordres".into(),
             ..Default::default()
         };
@@ -746,7 +747,7 @@ mod tests {
                 connections: vec![silent.clone()],
                 brokers: ids
                     .map(BrokerId)
-                    .map(crate::inspect::BrokerSnapshot::running)
+                    .map(crate::BrokerSnapshot::running)
                     .collect(),
                 ..ClusterSnapshot::default()
             };

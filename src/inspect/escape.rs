@@ -146,8 +146,9 @@ fn escaped(
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use proptest::prelude::*;
+
+    use super::*;
 
     /// Characters that act somewhere.
     const ACTING: &str =

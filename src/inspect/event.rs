@@ -1,11 +1,11 @@
 //! Notable things that happened, each with its cause.
 
+use klar_base::ids::{
+    BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, Time,
+};
 use serde::{Deserialize, Serialize};
 
 use super::snapshot::Durability;
-use crate::ids::{
-    BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, Time,
-};
 
 /// The cause of a [`EventKind::BrokerKilled`] that was no kill: every broker ended with it.
 pub const PULLED: &str = "the plug was pulled";

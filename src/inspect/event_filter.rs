@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use klar_base::ids::{BrokerId, PartitionIndex};
+
 use super::{Event, EventKind};
-use crate::ids::{BrokerId, PartitionIndex};
 
 /// Kinds of events that are looked for together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -273,8 +274,9 @@ impl EventFilter {
 
 #[cfg(test)]
 mod tests {
+    use klar_base::ids::{LeaderEpoch, Offset, Time};
+
     use super::*;
-    use crate::ids::{LeaderEpoch, Offset, Time};
 
     fn event(broker: i32, kind: EventKind) -> Event {
         Event {

@@ -39,9 +39,10 @@ impl Event {
 
 #[cfg(test)]
 mod tests {
+    use klar_base::ids::{BrokerId, Time};
+
     use super::*;
-    use crate::ids::{BrokerId, Time};
-    use crate::inspect::EventKind;
+    use crate::EventKind;
 
     fn deleted(cause: &str) -> Event {
         Event {

@@ -2,9 +2,10 @@
 
 use std::cmp::Ordering;
 
+use klar_base::ids::{BrokerId, Offset, ProducerEpoch};
+
 use super::amounts::{count, counted};
 use super::{Durability, EventKind, one_line};
-use crate::ids::{BrokerId, Offset, ProducerEpoch};
 
 impl EventKind {
     /// The event as one plain sentence with its cause, on one line whatever names and values are in it.
@@ -497,8 +498,9 @@ fn plug_pulled(durability: Durability, brokers: u32, files: u32, lost: u64, caus
 
 #[cfg(test)]
 mod tests {
+    use klar_base::ids::{LeaderEpoch, PartitionIndex, ProducerId};
+
     use super::*;
-    use crate::ids::{LeaderEpoch, PartitionIndex, ProducerId};
 
     #[test]
     fn starts_say_what_was_found() {

@@ -6,10 +6,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use klar_base::ids::{BrokerId, PartitionIndex, Time};
 use serde::Serialize;
 
 use super::{ClusterSnapshot, Event, EventKind};
-use crate::ids::{BrokerId, PartitionIndex, Time};
 
 const SESSION: &str = "broker.session.timeout.ms";
 

@@ -1,8 +1,7 @@
 //! The files that a broker left on disk, as read after it ended.
 
+use klar_base::ids::{BrokerId, Offset};
 use serde::{Deserialize, Serialize};
-
-use crate::ids::{BrokerId, Offset};
 
 /// Directories of a broker whose files are listed.
 pub const DIRECTORIES_LISTED: usize = 1_000;

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use klar_base::ids::{BrokerId, PartitionIndex};
+
 use super::{
     BrokerSnapshot, BrokerState, ClusterSnapshot, CommandId, ConfigValue, ConsumerSnapshot,
     GroupSnapshot, Lane, LinkSnapshot, Outcome, PartitionSnapshot, ProducerSnapshot,
     ReplicaSnapshot, ReplicaState, TopicSnapshot, TransactionSnapshot,
 };
-use crate::ids::{BrokerId, PartitionIndex};
 
 impl ClusterSnapshot {
     /// The broker with this id, whatever state it is in.

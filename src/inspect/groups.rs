@@ -1,9 +1,9 @@
 //! Consumer groups as pictures show them.
 
+use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
 use serde::{Deserialize, Serialize};
 
 use super::{ClusterSnapshot, Reported};
-use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
 
 /// How a group's members agree who reads what.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,9 +3,8 @@
 //! klar cannot know how a name resolves elsewhere. It assumes that a name leads to klar, unless the name is known to mean
 //! the client's own machine or to exist only in containers.
 
+use klar_base::ids::BrokerId;
 use serde::{Deserialize, Serialize};
-
-use crate::ids::BrokerId;
 
 /// One listener, as all brokers have it.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

@@ -1,9 +1,9 @@
 //! What pictures say of a cluster that klar does not run itself, and how much of it is known.
 
+use klar_base::ids::{BrokerId, Time};
 use serde::{Deserialize, Serialize};
 
 use super::Failure;
-use crate::ids::{BrokerId, Time};
 
 /// A cluster of other brokers, reached over Kafka's protocol.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

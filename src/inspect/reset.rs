@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::ids::{Offset, PartitionIndex};
+use klar_base::ids::{Offset, PartitionIndex};
 
 /// A partition by its topic.
 pub type Place = (String, PartitionIndex);

@@ -2,6 +2,10 @@
 
 use std::sync::Arc;
 
+use klar_base::ids::{
+    BrokerEpoch, BrokerId, ConnectionId, LeaderEpoch, Offset, PartitionIndex, ProducerId, Time,
+    TopicId,
+};
 use serde::{Deserialize, Serialize};
 
 use super::known::{self, Known};
@@ -9,10 +13,6 @@ use super::{
     BrokerFiles, Browse, CleaningSnapshot, Event, GroupSnapshot, Lane, ListenerSnapshot, Made,
     OpenTransaction, Outcome, ProducerPlan, RecordAnswer, SegmentDetail, TransactionSnapshot,
     TransferSnapshot,
-};
-use crate::ids::{
-    BrokerEpoch, BrokerId, ConnectionId, LeaderEpoch, Offset, PartitionIndex, ProducerId, Time,
-    TopicId,
 };
 
 /// Everything the window draws and `klar ctl snapshot` prints, at one moment. Counters only grow;
@@ -180,7 +180,7 @@ pub struct BrokerSnapshot {
     pub settings: Vec<(String, String, bool)>,
 }
 
-#[cfg(test)]
+#[doc(hidden)]
 impl BrokerSnapshot {
     /// A broker that runs and is in use, for tests about something else.
     pub fn running(id: BrokerId) -> BrokerSnapshot {

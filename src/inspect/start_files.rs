@@ -2,9 +2,8 @@
 
 use std::path::PathBuf;
 
+use klar_base::ids::TopicId;
 use serde::{Deserialize, Serialize};
-
-use crate::ids::TopicId;
 
 /// Where a start file's text is.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

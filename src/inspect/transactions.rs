@@ -1,9 +1,9 @@
 //! Transactions: as their coordinators and the partitions report them, and what klar's own clients may be asked to do.
 
+use klar_base::ids::{BrokerId, Offset, PartitionIndex, ProducerEpoch, ProducerId, Time};
 use serde::{Deserialize, Serialize};
 
 use super::{Command, ConsumerPlan, ProduceOne, ProducerPlan};
-use crate::ids::{BrokerId, Offset, PartitionIndex, ProducerEpoch, ProducerId, Time};
 
 /// Transactional ids that one broker reports, those first whose transaction is under way.
 pub const TRANSACTIONS_SHOWN: usize = 2_000;

@@ -2,10 +2,10 @@
 
 use std::path::PathBuf;
 
+use klar_base::ids::{Offset, PartitionIndex, Time};
 use serde::{Deserialize, Serialize};
 
 use super::{Failure, ProducerSettings};
-use crate::ids::{Offset, PartitionIndex, Time};
 
 /// How records are written in a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -12,14 +12,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-
-use super::follower::{Ask, Told};
-use crate::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, Time, TopicId};
-use crate::wire::ErrorCode;
-use crate::wire::messages::fetch::{
+use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, Time, TopicId};
+use klar_wire::ErrorCode;
+use klar_wire::messages::fetch::{
     FetchPartition, FetchRequest, FetchResponse, FetchTopic, ForgottenTopic, PartitionData,
     ReplicaState,
 };
+
+use super::follower::{Ask, Told};
 
 /// A partition's name.
 pub type PartitionKey = (TopicId, PartitionIndex);
@@ -346,8 +346,9 @@ fn digest(key: PartitionKey, asked: Ask, partition: PartitionData) -> Fetched {
 
 #[cfg(test)]
 mod tests {
+    use klar_wire::messages::fetch::FetchableTopicResponse;
+
     use super::*;
-    use crate::wire::messages::fetch::FetchableTopicResponse;
 
     const ME: BrokerId = BrokerId(2);
 

@@ -10,12 +10,12 @@
 //! no connections (`fetcher`).
 
 use bytes::Bytes;
+use klar_base::ids::{BrokerId, LeaderEpoch, Offset, Time};
+use klar_base::plants::{Plant, planted};
+use klar_wire::ErrorCode;
+use klar_wire::records::{BatchError, batches, begin_filler_at};
 
 use super::truncation::{Cut, LogFacts, cut};
-use crate::ids::{BrokerId, LeaderEpoch, Offset, Time};
-use crate::plants::{Plant, planted};
-use crate::wire::ErrorCode;
-use crate::wire::records::{BatchError, batches, begin_filler_at};
 
 /// Milliseconds after the first failure before the leader is asked again.
 const FIRST_BACKOFF_MS: i64 = 20;

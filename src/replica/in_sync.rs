@@ -4,8 +4,8 @@
 //! one it has lost. "Caught up" has Kafka's meaning: a follower that fetches from the leader's log end as of its previous
 //! fetch was caught up at that time (KIP-16), so a follower under steady load is not behind.
 
-use crate::ids::{BrokerEpoch, BrokerId, Offset, Time};
-use crate::plants::{Plant, planted};
+use klar_base::ids::{BrokerEpoch, BrokerId, Offset, Time};
+use klar_base::plants::{Plant, planted};
 
 /// How long the high watermark waits for a follower that has caught up and is about to join. A fraction of the
 /// time between the fetches of an idle follower: it matters only under load, where fetches follow at once.

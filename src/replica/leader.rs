@@ -18,12 +18,13 @@
 //! Appending and fetching cost a walk over the followers and allocate nothing. Reads no log, knows no
 //! connections.
 
+use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Time};
+use klar_base::plants::{Plant, planted};
+use klar_wire::ErrorCode;
+
 use super::config::LeaderConfig;
 use super::in_sync::{FollowerFacts, Progress, Registration};
 use super::truncation::{LogFacts, divergence, proves_common};
-use crate::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Time};
-use crate::plants::{Plant, planted};
-use crate::wire::ErrorCode;
 
 /// Milliseconds between a proposal that was refused, or whose answer did not come, and the next.
 const RETRY_MS: i64 = 100;

@@ -9,7 +9,7 @@ mod oracle;
 mod steps;
 mod world;
 
-use crate::plants::{Plant, plant};
+use klar_base::plants::{Plant, plant};
 use world::{Counters, World};
 
 /// Runs of the model as it should be.

@@ -4,8 +4,8 @@
 //! equal up to the end of the newest epoch they share, and it is found by comparing epochs alone. Each cut shortens the
 //! follower's log, so the repeated requests terminate. Nothing here changes a log.
 
-use crate::ids::{LeaderEpoch, Offset};
-use crate::storage::{Epochs, Log};
+use klar_base::ids::{LeaderEpoch, Offset};
+use klar_storage::{Epochs, Log};
 
 /// What is to be known of a log to compare it with another.
 #[derive(Debug, Clone, Copy)]

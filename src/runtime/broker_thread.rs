@@ -11,6 +11,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
+use klar_broker::{Broker, BrokerConfig};
+use klar_inspect::Focus;
+use klar_storage::{Disk, MemoryDisk, MemoryFiles, SyncMarks, Unsynced, WatchedDisk};
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::sync::mpsc::{self, Receiver, Sender, UnboundedReceiver};
 use tokio::sync::{oneshot, watch};
@@ -26,9 +29,6 @@ use super::limits::{HAND_OVER_WAIT, JOIN_WAIT, STOP_WAIT, SYNC_POLL, SYNC_WAIT};
 use super::peers::Neighbours;
 use super::stalls::{StallBoard, StallWatch};
 use super::{Ended, Listeners, Report, Reports, Told, crash_message, listener, pictures};
-use crate::broker::{Broker, BrokerConfig};
-use crate::inspect::Focus;
-use crate::storage::{Disk, MemoryDisk, MemoryFiles, SyncMarks, Unsynced, WatchedDisk};
 
 /// Orders a broker's thread has not yet taken.
 const ORDERS_QUEUED: usize = 256;

@@ -10,6 +10,7 @@ use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klar_storage::{Cleaning, MemoryDisk, RealDisk};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
 use tokio::task::yield_now;
@@ -17,7 +18,6 @@ use tokio::time::{Instant, sleep};
 
 use super::driver::{Driver, Gone};
 use super::kill::KillSwitch;
-use crate::storage::{Cleaning, MemoryDisk, RealDisk};
 
 /// Held by the run that has the word.
 static WORD: Semaphore = Semaphore::const_new(1);

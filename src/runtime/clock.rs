@@ -8,9 +8,8 @@
 use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use klar_base::ids::Time;
 use tokio::sync::watch;
-
-use crate::ids::Time;
 
 /// A system clock further ahead than this was set, or the machine slept: follow it.
 const FOLLOW_AHEAD_US: i64 = 1_000_000;

@@ -8,6 +8,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
 
+use klar_base::ids::ConnectionId;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -17,7 +18,6 @@ use super::kill::Socket;
 use super::limits::{HALF_CLOSED_WAIT, PARKED_LOOK, TURN_BYTES};
 use super::response::Response;
 use super::slot::{Answer, Ready, Slot};
-use crate::ids::ConnectionId;
 
 /// Why a connection ended.
 #[derive(Debug, thiserror::Error)]

@@ -10,6 +10,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
+use klar_base::ids::{ConnectionId, Time};
+use klar_broker::effect::Effect;
+use klar_broker::{Broker, ConnectionFacts, EventRate};
+use klar_inspect::EventKind;
 use tokio::sync::Notify;
 use tokio::sync::watch;
 
@@ -23,10 +27,6 @@ use super::pictures::Pictures;
 use super::slot::{Answer, Slot};
 use super::stalls::StallWatch;
 use super::{Ended, Report, Reports, crash_message};
-use crate::broker::effect::Effect;
-use crate::broker::{Broker, ConnectionFacts, EventRate};
-use crate::ids::{ConnectionId, Time};
-use crate::inspect::EventKind;
 
 /// A broker and what its thread gives it.
 pub struct Driver {

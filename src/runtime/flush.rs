@@ -10,9 +10,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
 use std::thread::JoinHandle;
 
+use klar_storage::{SyncMarks, sync_paths};
 use tokio::sync::mpsc::UnboundedSender;
-
-use crate::storage::{SyncMarks, sync_paths};
 
 /// Files to sync, and the token that the broker knows them by.
 #[derive(Debug)]

@@ -390,9 +390,10 @@ impl Pace {
 mod tests {
     use std::time::Duration;
 
-    use super::*;
     use tokio::io::AsyncWriteExt as _;
     use tokio::net::TcpListener;
+
+    use super::*;
 
     /// Kafka's default of `socket.request.max.bytes`.
     const REQUEST_MAX_BYTES: usize = 104_857_600;

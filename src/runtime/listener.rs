@@ -10,6 +10,8 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::rc::Rc;
 
+use klar_base::ids::BrokerId;
+use klar_system::{HOLD, Hold};
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::spawn_local;
@@ -17,8 +19,6 @@ use tokio::task::spawn_local;
 use super::connection;
 use super::driver::Driver;
 use super::limits::{ACCEPT_REST, LISTEN_BACKLOG, PORTS_TRIED};
-use crate::ids::BrokerId;
-use crate::system::{self, HOLD, Hold};
 
 /// Why no port could be opened.
 #[derive(Debug, thiserror::Error)]
@@ -230,7 +230,7 @@ fn bound(address: SocketAddr) -> io::Result<Socket> {
         Some(Protocol::TCP),
     )?;
     socket.set_nonblocking(true)?;
-    system::bind(&socket, &address.into())?;
+    klar_system::bind(&socket, &address.into())?;
     Ok(socket)
 }
 
@@ -277,8 +277,9 @@ fn is_of_one_client(error: &io::Error) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use std::net::Ipv4Addr;
+
+    use super::*;
 
     #[test]
     fn a_row_begins_behind_a_taken_port() {

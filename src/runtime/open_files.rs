@@ -3,14 +3,13 @@
 //! Connections and segment files share it; the listener counts connections against what is left.
 
 use super::limits::{RESERVED_FILES, WANTED_FILES};
-use crate::system;
 
 /// What this process may have open when the system does not say.
 const UNKNOWN_LIMIT: u64 = 1_024;
 
 /// Raises the soft limit to the hard one and returns what it is now.
 pub fn raise_limit() -> u64 {
-    system::raise_open_files(WANTED_FILES).unwrap_or(UNKNOWN_LIMIT)
+    klar_system::raise_open_files(WANTED_FILES).unwrap_or(UNKNOWN_LIMIT)
 }
 
 /// Connections one process accepts under this limit of open files.

@@ -16,6 +16,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use klar_base::ids::BrokerId;
+use klar_base::links::Links;
+use klar_broker::effect::PeerLane;
+pub use passage::Gate;
+use passage::{Cargo, Passage, WireFailed};
 use tokio::net::TcpStream;
 use tokio::sync::{Notify, watch};
 use tokio::task::{AbortHandle, spawn_local};
@@ -28,11 +33,6 @@ use super::kill::{KillSwitch, Socket};
 use super::limits::{PEER_CONNECT_WAIT_US, TURN_BYTES};
 use super::response::Response;
 use super::slot::Slot;
-use crate::broker::effect::PeerLane;
-use crate::ids::BrokerId;
-use crate::links::Links;
-pub use passage::Gate;
-use passage::{Cargo, Passage, WireFailed};
 
 /// What a broker's thread knows of its cluster's other brokers. Kept by whoever starts them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -6,13 +6,13 @@
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
+use klar_inspect::Focus;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
 use super::Report;
 use super::driver::Driver;
 use super::limits::PICTURE_INTERVAL;
-use crate::inspect::Focus;
 
 /// What is known about who looks and what they have seen.
 #[derive(Default)]

@@ -108,9 +108,10 @@ impl Response {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use tokio::io::AsyncReadExt as _;
     use tokio::net::TcpListener;
+
+    use super::*;
 
     #[tokio::test]
     async fn a_response_larger_than_the_socket_arrives_whole_and_in_order() {

@@ -9,8 +9,8 @@ use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering::SeqCst};
 
-use crate::ids::Time;
-use crate::inspect::EventKind;
+use klar_base::ids::Time;
+use klar_inspect::EventKind;
 
 /// How often a thread shows that it runs. With [`TOLERATED_US`] it is the most that one stall can cost a broker, and a
 /// heartbeat that meets several stalls must still arrive within `broker.session.timeout.ms`.

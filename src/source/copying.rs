@@ -1,3 +1,100 @@
-//! Copies between two clusters, for the window. A copy belongs to neither cluster, so it is not part of a picture.
+//! A copy between two clusters as its caller sees it: what to copy, and a handle to confirm, watch and cancel the copy.
+//!
+//! A copy belongs to neither cluster, so it is not part of a snapshot. The cluster crate does the work.
 
-pub use crate::cluster::copying::{CopyEnd, CopyOrder, Copying, unfinished_copies};
+use std::num::NonZeroU32;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Instant;
+
+use klar_access::Access;
+use klar_inspect::{Compression, CopyPlan, CopyState};
+use tokio::sync::watch;
+
+/// The source or the target of a copy.
+#[derive(Debug, Clone)]
+pub struct CopyEnd {
+    /// What messages call it.
+    pub name: String,
+    pub access: Access,
+}
+
+/// One run of a copy.
+#[derive(Debug, Clone)]
+pub struct CopyOrder {
+    pub from: CopyEnd,
+    pub to: CopyEnd,
+    pub plan: CopyPlan,
+    /// The journal is kept below this directory.
+    pub data_dir: PathBuf,
+    /// Plan afresh although an unfinished copy has the same plan.
+    pub start_over: bool,
+    pub max_records_per_s: Option<NonZeroU32>,
+    /// `None` is LZ4, and Zstandard for a record that the target takes only when it is compressed.
+    pub compression: Option<Compression>,
+}
+
+/// A copy under way. Dropping the last clone cancels it.
+#[derive(Debug, Clone)]
+pub struct Copying {
+    stage: watch::Sender<RequestedStage>,
+    deadline: watch::Sender<Option<Instant>>,
+    state: watch::Receiver<Arc<CopyState>>,
+}
+
+/// The end of a [`Copying`] that the copy's thread holds.
+#[derive(Debug)]
+pub struct CopyWorker {
+    pub stages: watch::Receiver<RequestedStage>,
+    pub deadlines: watch::Receiver<Option<Instant>>,
+    pub states: watch::Sender<Arc<CopyState>>,
+}
+
+/// How far the caller lets a copy go.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RequestedStage {
+    Plan,
+    Run,
+    Cancel,
+}
+
+impl Copying {
+    /// Returns the handle of a copy that is being planned, and the end for the thread that does the work.
+    pub fn channel() -> (Copying, CopyWorker) {
+        let (stage, stages) = watch::channel(RequestedStage::Plan);
+        let (states, state) = watch::channel(Arc::new(CopyState::Planning { looked_at: 0 }));
+        let (deadline, deadlines) = watch::channel(None);
+        (
+            Copying {
+                stage,
+                deadline,
+                state,
+            },
+            CopyWorker {
+                stages,
+                deadlines,
+                states,
+            },
+        )
+    }
+
+    pub fn state(&self) -> Arc<CopyState> {
+        Arc::clone(&self.state.borrow())
+    }
+
+    /// Lets the copy write once it is planned. A plan with obstacles fails instead.
+    pub fn confirm(&self) {
+        self.stage
+            .send_modify(|stage| *stage = RequestedStage::Run.max(*stage));
+    }
+
+    /// Cancels the copy at this moment, without a further call. It replaces an earlier deadline.
+    pub fn cancel_at(&self, deadline: Instant) {
+        self.deadline.send_replace(Some(deadline));
+    }
+
+    /// Stops soon. The same order resumes the copy.
+    pub fn cancel(&self) {
+        self.stage.send_replace(RequestedStage::Cancel);
+    }
+}

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use klar_inspect::{ClusterSnapshot, Command, CommandId, Focus};
+
 use super::{Abilities, Source};
-use crate::inspect::{ClusterSnapshot, Command, CommandId, Focus};
 
 /// One moment of a cluster that was, or of one whose present is not looked at.
 #[derive(Debug, Clone, Default)]

@@ -1,63 +1,31 @@
-//! Any cluster that speaks Kafka's protocol, as a source of pictures.
-//!
-//! No call blocks. Reading a picture asks for the next one, so a locked cluster that nobody looks at gets no requests.
+//! How the window reaches clusters that klar does not run, without depending on the crate that connects to them.
 
 use std::io;
-use std::sync::Arc;
+use std::path::Path;
 
-use super::{Abilities, Source};
-pub use crate::cluster::remote::Remote;
-use crate::cluster::remote::RemoteCluster;
-use crate::inspect::{ClusterSnapshot, Command, CommandId, Focus, Sight};
+use klar_access::Access;
+use klar_inspect::UnfinishedCopy;
 
-/// A window's view of a cluster that klar does not run. Dropping it closes the connections.
-#[derive(Debug)]
-pub struct RemoteSource {
-    cluster: RemoteCluster,
+use crate::Source;
+use crate::copying::{CopyOrder, Copying};
+
+/// Which cluster to open.
+#[derive(Debug, Clone)]
+pub struct Remote {
+    /// What the user calls it.
+    pub name: String,
+    /// It is production, and shown in red.
+    pub marked: bool,
+    pub access: Access,
 }
 
-impl RemoteSource {
-    /// Returns at once. [`ClusterSnapshot::remote`] reports how connecting goes.
-    ///
-    /// # Errors
-    /// There is no thread for it.
-    pub fn open(remote: Remote) -> io::Result<RemoteSource> {
-        RemoteCluster::open(remote).map(|cluster| RemoteSource { cluster })
-    }
-}
-
-impl Source for RemoteSource {
-    fn latest(&self) -> Arc<ClusterSnapshot> {
-        self.cluster.link.latest()
-    }
-
-    fn set_focus(&self, focus: Focus) {
-        self.cluster.link.set_focus(focus);
-    }
-
-    fn set_sight(&self, sight: Sight) {
-        self.cluster.link.set_sight(sight);
-    }
-
-    fn send(&self, command: Command) -> Option<CommandId> {
-        self.cluster.link.send(command)
-    }
-
-    /// As of the last picture. Asking does not count as looking.
-    fn abilities(&self) -> Abilities {
-        let picture = self.cluster.link.peek();
-        let is_unlocked = picture
-            .remote
-            .as_ref()
-            .is_some_and(|remote| remote.unlocked_until.is_some());
-        Abilities {
-            change_topics: is_unlocked,
-            produce: is_unlocked,
-            ..Abilities::NONE
-        }
-    }
-
-    fn on_news(&self, wake: Box<dyn Fn() + Send + Sync>) {
-        self.cluster.link.on_news(wake);
-    }
+/// The functions that connect to other clusters. The program passes them to the window when it opens it.
+#[derive(Debug, Clone, Copy)]
+pub struct RemoteBackend {
+    /// Opens a cluster and returns at once. Its snapshots report how connecting goes.
+    pub open: fn(Remote) -> io::Result<Box<dyn Source>>,
+    /// Begins to plan a copy. The callback runs on another thread whenever the copy's state changes.
+    pub plan_copy: fn(CopyOrder, Box<dyn Fn() + Send>) -> Copying,
+    /// Lists the interrupted copies whose journals are in this data directory.
+    pub unfinished_copies: fn(&Path) -> Vec<UnfinishedCopy>,
 }

@@ -5,12 +5,13 @@
 
 use std::path::Path;
 
+use klar_base::ids::{Offset, ProducerId};
+
 use super::beside::read_file;
 use super::disk::{Disk, Synced, replace};
 use super::error::StorageError;
 use super::format::{self, Fields, FormatError};
 use super::segment::{ABORTED, file, known_version};
-use crate::ids::{Offset, ProducerId};
 
 /// Aborted transactions in one segment: a segment that has so many is followed by a new one, so that memory holds no more
 /// for any log.

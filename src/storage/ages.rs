@@ -4,12 +4,13 @@
 //! may hold some that are wrong. Such a segment is read through once, when its age is about to matter. Records without a
 //! timestamp are as old as the last write to their segment, as in Apache Kafka.
 
+use klar_base::ids::Time;
+
 use super::disk::Disk;
 use super::error::StorageError;
 use super::log::Log;
 use super::offset_index::HeaderTimes;
 use super::segment::Segment;
-use crate::ids::Time;
 
 /// Bytes of segments that one request or one tick of retention reads through at most, to learn how old their records
 /// are: the broker does nothing else meanwhile. The headers of a segment that is larger are believed.

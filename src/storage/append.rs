@@ -5,6 +5,11 @@
 //! back, and if even that fails, before the next append.
 
 use bytes::{Bytes, BytesMut};
+use klar_base::ids::{LeaderEpoch, Offset, Time};
+use klar_base::plants::{Plant, planted};
+use klar_wire::records::{
+    BatchError, BatchHeader, BatchView, batches, set_base, set_log_append_time,
+};
 
 use super::aborted::ABORTED_IN_SEGMENT;
 use super::config::TimestampType;
@@ -14,11 +19,6 @@ use super::log::{Log, Note};
 use super::producers::{Marker, Verdict};
 use super::segment::Segment;
 use super::sync::note_unsynced;
-use crate::ids::{LeaderEpoch, Offset, Time};
-use crate::plants::{Plant, planted};
-use crate::wire::records::{
-    BatchError, BatchHeader, BatchView, batches, set_base, set_log_append_time,
-};
 
 /// Batches up to this size are copied so that they do not hold on to the frame they came in.
 pub const COPIED_BYTES: usize = 8 * 1024;

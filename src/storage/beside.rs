@@ -3,11 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use klar_base::ids::{LeaderEpoch, Offset};
 
 use super::disk::{Disk, Synced, read_whole, replace};
 use super::error::StorageError;
 use super::log::Log;
-use crate::ids::{LeaderEpoch, Offset};
 
 /// Name ending of a snapshot of the metadata.
 const METADATA_SNAPSHOT: &str = ".checkpoint";

@@ -8,6 +8,8 @@ use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions, TryLockError};
 use std::path::{Path, PathBuf};
 
+use klar_base::ids::{BrokerId, Offset};
+
 use super::beside::read_file;
 use super::disk::{Disk, Synced, replace, unfinished, write_new};
 use super::epochs::Epochs;
@@ -17,7 +19,6 @@ use super::log::{LogState, Opening};
 use super::offset_index::SegmentFacts;
 use super::retention::DELETED;
 use super::segment::known_version;
-use crate::ids::{BrokerId, Offset};
 
 const LOCK_FILE: &str = ".lock";
 const IDENTITY_FILE: &str = "meta";

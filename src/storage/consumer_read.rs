@@ -5,12 +5,12 @@
 //! So they are left out, and where no record follows, a marker that is not in the log takes the consumer past them.
 
 use bytes::Bytes;
+use klar_base::ids::Offset;
+use klar_wire::records::{BatchHeader, BatchView, GapMarker, batches, ending_at_last_record};
 
 use super::disk::Disk;
 use super::error::ReadError;
 use super::log::Log;
-use crate::ids::Offset;
-use crate::wire::records::{BatchHeader, BatchView, GapMarker, batches, ending_at_last_record};
 
 /// Bytes read at once while looking for the end of a run of empty batches.
 const SKIP_CHUNK_BYTES: usize = 64 * 1024;

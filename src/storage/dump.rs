@@ -6,6 +6,8 @@
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use klar_base::ids::{LeaderEpoch, Offset};
+use klar_wire::records::{BatchHeader, BatchView, ControlType};
 use thiserror::Error;
 
 use super::aborted;
@@ -24,8 +26,6 @@ use super::roster::Roster;
 use super::scan::Window;
 use super::segment::{LOG, OFFSET_INDEX, TIME_INDEX};
 use super::time_index;
-use crate::ids::{LeaderEpoch, Offset};
-use crate::wire::records::{BatchHeader, BatchView, ControlType};
 
 /// Bytes a control record may unpack to.
 const MAX_CONTROL_BYTES: usize = 64 * 1024;

@@ -3,8 +3,9 @@
 //! Equals what a scan of the batches would give (D5), and is kept in `leader-epoch-checkpoint` so that a
 //! flipped leader epoch in a batch (its CRC does not cover it) is noticed.
 
+use klar_base::ids::{LeaderEpoch, Offset};
+
 use super::format::{self, Fields, FormatError};
-use crate::ids::{LeaderEpoch, Offset};
 
 /// Leader epochs and the offsets they began at, both growing.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

@@ -3,10 +3,9 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
+use klar_wire::records::BatchError;
 use thiserror::Error;
-
-use crate::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
-use crate::wire::records::BatchError;
 
 /// A log or a file around it could not be opened, written or synced.
 #[derive(Debug, Error)]

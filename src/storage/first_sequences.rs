@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::ids::{ProducerEpoch, ProducerId};
-use crate::wire::records::BatchHeader;
+use klar_base::ids::{ProducerEpoch, ProducerId};
+use klar_wire::records::BatchHeader;
 
 /// Producers that are remembered. Beyond that, the one with the lowest id is forgotten.
 const PRODUCERS_KEPT: usize = 1_000;

@@ -11,6 +11,8 @@ use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use klar_base::ids::{LeaderEpoch, Offset, Time, TopicId};
+
 use super::aborted::AbortedTransaction;
 use super::cleaner::Cleaned;
 use super::config::LogConfig;
@@ -25,7 +27,6 @@ use super::segment::{Segment, Surroundings};
 use super::segment_state::SegmentState;
 use super::sync::SyncState;
 use super::tail::Tail;
-use crate::ids::{LeaderEpoch, Offset, Time, TopicId};
 
 /// The log start, once it is not where the first segment begins.
 pub const LOG_START_FILE: &str = "log-start-offset-checkpoint";

@@ -5,8 +5,9 @@
 //! are written with a footer that also sums up the segment, so that opening a log reads no records.
 //! Position 0 needs no entry.
 
+use klar_base::ids::Offset;
+
 use super::format::{self, Fields, FormatError};
-use crate::ids::Offset;
 
 /// Bytes of an entry.
 pub const ENTRY_BYTES: usize = 8;

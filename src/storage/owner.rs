@@ -6,13 +6,14 @@
 
 use std::path::Path;
 
+use klar_base::ids::TopicId;
+
 use super::beside::read_file;
 use super::disk::{Disk, Synced, replace};
 use super::error::StorageError;
 use super::format::{self, FormatError};
 use super::log::Log;
 use super::segment::known_version;
-use crate::ids::TopicId;
 
 /// The file, by Kafka's name.
 pub const OWNER_FILE: &str = "partition.metadata";

@@ -5,12 +5,13 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use klar_base::ids::BrokerId;
+
 use super::beside::read_file;
 use super::disk::{Disk, Synced, replace};
 use super::error::StorageError;
 use super::format::{self, Fields, FormatError};
 use super::segment::known_version;
-use crate::ids::BrokerId;
 
 const PORTS_FILE: &str = "ports";
 
@@ -56,7 +57,7 @@ impl Ports {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::MemoryDisk;
+    use crate::MemoryDisk;
 
     #[test]
     fn ports_are_read_back_and_damaged_ones_count_as_none() {

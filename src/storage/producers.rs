@@ -7,14 +7,15 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Time};
+use klar_base::plants::{Plant, planted};
+use klar_wire::records::{BatchHeader, BatchView, EndMarker};
+
 use super::aborted::AbortedTransaction;
 use super::error::AppendError;
 use super::first_sequences::FirstSequences;
 use super::format::{self, Fields, FormatError};
 use super::transactions::{OpenTransaction, Transactions};
-use crate::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Time};
-use crate::plants::{Plant, planted};
-use crate::wire::records::{BatchHeader, BatchView, EndMarker};
 
 /// Batches remembered per producer: clients have at most five requests in flight.
 pub const BATCHES_KEPT: usize = 5;

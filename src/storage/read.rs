@@ -4,14 +4,14 @@
 //! against its CRC-32C the first time it is read back from a file.
 
 use bytes::Bytes;
+use klar_base::ids::{LeaderEpoch, Offset};
+use klar_wire::records::{BatchHeader, BatchView, batches};
 
 use super::disk::Disk;
 use super::error::{ReadError, StorageError};
 use super::log::{Log, Note};
 use super::scan::Damage;
 use super::segment::{Segment, Surroundings};
-use crate::ids::{LeaderEpoch, Offset};
-use crate::wire::records::{BatchHeader, BatchView, batches};
 
 /// Bytes read at once to find a batch.
 const READ_AHEAD_BYTES: usize = 16 * 1024;

@@ -9,6 +9,8 @@ use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::Arc;
 
+use klar_base::ids::{LeaderEpoch, Offset, Time};
+
 use super::beside::read_file;
 use super::cleaner::{Cleaned, settle};
 use super::config::LogConfig;
@@ -26,7 +28,6 @@ use super::segment::{
 };
 use super::sync::SyncState;
 use super::tail::Tail;
-use crate::ids::{LeaderEpoch, Offset, Time};
 
 /// Bytes of compressed records that recovery unpacks per segment to see how late they are. The headers of what this
 /// klar stored are right; those of an older one may not be.

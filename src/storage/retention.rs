@@ -6,6 +6,9 @@
 
 use std::path::{Path, PathBuf};
 
+use klar_base::ids::{Offset, Time};
+use klar_base::plants::{Plant, planted};
+
 use super::ages::LEARN_BYTES;
 use super::beside::read_file;
 use super::disk::{Disk, Synced, UNFINISHED, replace_by_prefix};
@@ -13,8 +16,6 @@ use super::error::{ReadError, StorageError};
 use super::log::{Log, Note, SNAPSHOT, write_log_start};
 use super::producers::Producers;
 use super::segment::{self, Segment, file};
-use crate::ids::{Offset, Time};
-use crate::plants::{Plant, planted};
 
 /// Name ending of a directory that is being deleted.
 pub const DELETED: &str = ".deleted";

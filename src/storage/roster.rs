@@ -5,12 +5,13 @@
 
 use std::path::Path;
 
+use klar_base::ids::BrokerId;
+
 use super::beside::read_file;
 use super::disk::{Disk, Synced, replace};
 use super::error::StorageError;
 use super::format::{self, Fields, FormatError};
 use super::segment::known_version;
-use crate::ids::BrokerId;
 
 const ROSTER_FILE: &str = "brokers";
 /// What a broker's directory is called before its number.
@@ -106,7 +107,7 @@ impl Roster {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::MemoryDisk;
+    use crate::MemoryDisk;
 
     #[test]
     fn a_roster_is_read_back_as_it_was_written() {

@@ -10,13 +10,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use klar_base::ids::{LeaderEpoch, Offset};
+use klar_base::plants::{Plant, planted};
+use klar_wire::records::{BatchError, BatchHeader, BatchView};
 use thiserror::Error;
 
 use super::disk::Disk;
 use super::epochs::Epochs;
-use crate::ids::{LeaderEpoch, Offset};
-use crate::plants::{Plant, planted};
-use crate::wire::records::{BatchError, BatchHeader, BatchView};
 
 /// Bytes read from a segment at once while scanning.
 const WINDOW_BYTES: usize = 1024 * 1024;

@@ -8,6 +8,8 @@
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use klar_base::ids::{LeaderEpoch, Offset, Time};
+use klar_wire::records::{BatchHeader, BatchView};
 
 use super::aborted::{self, AbortedList};
 use super::beside::read_file;
@@ -18,8 +20,6 @@ use super::format::FormatError;
 use super::offset_index::{self, HeaderTimes, SegmentFacts};
 use super::scan::{Damage, ScanRules, Window, scan};
 use super::time_index;
-use crate::ids::{LeaderEpoch, Offset, Time};
-use crate::wire::records::{BatchHeader, BatchView};
 
 /// File name endings of a segment.
 pub const LOG: &str = "log";

@@ -1,9 +1,10 @@
 //! What a picture shows of a segment.
 
+use klar_base::ids::Offset;
+
 use super::offset_index;
 use super::segment::Segment;
 use super::time_index;
-use crate::ids::Offset;
 
 /// A segment in numbers.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,6 +1,9 @@
 //! What readers of committed records need to know of a log: how far they may read, and what they leave out (KIP-98).
 
 use bytes::Bytes;
+use klar_base::ids::{Offset, ProducerEpoch, ProducerId};
+use klar_base::plants::{Plant, planted};
+use klar_wire::records::batches;
 
 use super::aborted::{self, AbortedList, AbortedTransaction};
 use super::disk::Disk;
@@ -8,9 +11,6 @@ use super::error::StorageError;
 use super::first_sequences::FirstSequence;
 use super::log::Log;
 use super::transactions::OpenTransaction;
-use crate::ids::{Offset, ProducerEpoch, ProducerId};
-use crate::plants::{Plant, planted};
-use crate::wire::records::batches;
 
 /// Segments whose aborted transactions a log keeps in memory besides those of the one that grows.
 const LISTS_KEPT: usize = 4;

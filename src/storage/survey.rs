@@ -6,13 +6,14 @@
 use std::io;
 use std::path::Path;
 
+use klar_base::ids::Offset;
+
 use super::disk::{Disk, read_whole};
 use super::format::{self, Fields};
 use super::log::LOG_START_FILE;
 use super::retention::offset_of;
 use super::scan::Window;
 use super::segment::{LOG, file};
-use crate::ids::Offset;
 
 /// Where a log begins and ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -84,10 +85,11 @@ fn moved_start(disk: &mut dyn Disk, dir: &Path) -> io::Result<Option<Offset>> {
 
 #[cfg(test)]
 mod tests {
+    use klar_wire::records::BatchBuilder;
+
     use super::*;
-    use crate::storage::disk::{Synced, replace};
-    use crate::storage::{MemoryDisk, format};
-    use crate::wire::records::BatchBuilder;
+    use crate::disk::{Synced, replace};
+    use crate::{MemoryDisk, format};
 
     #[test]
     fn a_log_ends_with_its_last_whole_batch_and_nothing_is_touched() {

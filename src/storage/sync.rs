@@ -9,11 +9,12 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use klar_base::ids::Offset;
+
 use super::disk::{Disk, Synced, replace};
 use super::error::StorageError;
 use super::log::{EPOCHS_FILE, Log, LogState, Note, SNAPSHOT};
 use super::segment::{LOG, Segment, file};
-use crate::ids::Offset;
 
 /// Producer snapshots kept, by age and by segment: if the newest is torn, the one before it serves.
 const SNAPSHOTS_KEPT: usize = 2;

@@ -8,8 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
-
-use crate::ids::Offset;
+use klar_base::ids::Offset;
 
 /// Bytes of the largest batch that is held for long. Larger ones are read through a map of the file as cheaply, and
 /// their buffers are better used again while they are warm: holding them cost a producer a fifth of its CPU.

@@ -4,13 +4,14 @@
 //! if its first record carried the batch's largest timestamp. Where a segment is known to hold headers that are wrong
 //! about that timestamp, the records of every batch are read.
 
+use klar_base::ids::{LeaderEpoch, Offset};
+use klar_wire::records::{BatchView, batches};
+
 use super::ages::LEARN_BYTES;
 use super::disk::Disk;
 use super::error::ReadError;
 use super::log::Log;
 use super::offset_index::HeaderTimes;
-use crate::ids::{LeaderEpoch, Offset};
-use crate::wire::records::{BatchView, batches};
 
 /// Bytes read at once while looking for a time.
 const LOOK_BYTES: usize = 1024 * 1024;

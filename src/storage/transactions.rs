@@ -5,8 +5,9 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use klar_base::ids::{Offset, ProducerEpoch, ProducerId, Time};
+
 use super::format::{Fields, FormatError};
-use crate::ids::{Offset, ProducerEpoch, ProducerId, Time};
 
 /// Ended transactions kept apart until their markers are committed. Of more, the two oldest count as one, which holds the
 /// last stable offset back longer than needed, never shorter.

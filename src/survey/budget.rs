@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 
-use crate::ids::Time;
-use crate::inspect::Spent;
+use klar_base::ids::Time;
+use klar_inspect::Spent;
 
 /// Requests within any second, to all brokers together. Opening a connection counts as one.
 pub const MAX_REQUESTS_PER_S: u32 = 20;

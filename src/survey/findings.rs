@@ -6,16 +6,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use klar_base::ids::{BrokerId, PartitionIndex, Time};
+use klar_client::Address;
+use klar_inspect::{
+    BrokerSnapshot, ClusterSnapshot, EventKind, Failure, Focus, LogDir, PartitionSnapshot,
+    QuorumSnapshot, RemoteBroker, SIGHT_ROWS, Sight, TopicSnapshot, TransactionSnapshot,
+};
+
 use super::questions::Subject;
 use super::questions::groups::Group;
 use super::questions::offsets::{Ends, forget_offsets};
 use super::questions::records::Records;
-use crate::client::Address;
-use crate::ids::{BrokerId, PartitionIndex, Time};
-use crate::inspect::{
-    BrokerSnapshot, ClusterSnapshot, EventKind, Failure, Focus, LogDir, PartitionSnapshot,
-    QuorumSnapshot, RemoteBroker, SIGHT_ROWS, Sight, TopicSnapshot, TransactionSnapshot,
-};
 
 /// Partitions whose offsets are kept fresh. The first topic in view is followed whatever its size.
 const FOLLOWED_PARTITIONS: usize = 5_000;

@@ -3,17 +3,17 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use klar_base::ids::{BrokerId, Time};
+use klar_client::{Action, Address, CallError, LinkId};
+use klar_inspect::Failure;
+use klar_wire::messages::api_versions::ApiVersionsResponse;
+use klar_wire::request::RequestHeader;
+use klar_wire::{ApiKey, Reader, Writer, apis, response};
 
 use super::budget::backoff_ms;
 use super::questions::{FIRST_METADATA, Written};
 use super::schedule::Slot;
 use super::troubles;
-use crate::client::{Action, Address, CallError, LinkId};
-use crate::ids::{BrokerId, Time};
-use crate::inspect::Failure;
-use crate::wire::messages::api_versions::ApiVersionsResponse;
-use crate::wire::request::RequestHeader;
-use crate::wire::{ApiKey, Reader, Writer, apis, response};
 
 /// An answer that takes longer is reported as slow, milliseconds.
 pub const SLOW_MS: i64 = 5_000;

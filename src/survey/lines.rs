@@ -3,16 +3,16 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
+use klar_base::ids::{BrokerId, Time};
+use klar_client::{Action, Address, CallError, LinkId};
+use klar_inspect::Failure;
+use klar_wire::Writer;
 
 use super::budget::Budget;
 use super::line::{Heard, Line, Phase};
 use super::questions::Written;
 use super::schedule::Slot;
 use super::troubles;
-use crate::client::{Action, Address, CallError, LinkId};
-use crate::ids::{BrokerId, Time};
-use crate::inspect::Failure;
-use crate::wire::Writer;
 
 /// How long one address is tried alone before the next bootstrap address joins it, milliseconds.
 const HEAD_START_MS: i64 = 1_000;

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use klar_base::ids::{BrokerId, Time};
+use klar_client::CallError;
+use klar_inspect::{Absent, Fact, Failure, one_line};
+use klar_wire::ErrorCode;
+
 use super::budget::{backoff_ms, cost_us};
 use super::line::SLOW_MS;
 use super::questions::{QUESTIONS, Question, Subject};
-use crate::client::CallError;
-use crate::ids::{BrokerId, Time};
-use crate::inspect::{Absent, Fact, Failure, one_line};
-use crate::wire::ErrorCode;
 
 /// Between an answer and the same question to the same broker, however urgent, milliseconds.
 const MIN_GAP_MS: i64 = 200;

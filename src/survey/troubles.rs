@@ -1,8 +1,8 @@
 //! Messages about a cluster that is wrong, slow or unreachable.
 
-use crate::client::Address;
-use crate::ids::BrokerId;
-use crate::inspect::{Failure, one_line};
+use klar_base::ids::BrokerId;
+use klar_client::Address;
+use klar_inspect::{Failure, one_line};
 
 fn failure(name: &str, what: &str, what_to_do: &str) -> Failure {
     Failure {

@@ -1,4 +1,4 @@
-//! The API table, generated from `assets/protocol/`, and the ApiVersions answer made from it.
+//! The API table, generated from `src/wire/protocol/`, and the ApiVersions answer made from it.
 //!
 //! Every API with a definition has a row; the broker decides which of them it answers.
 

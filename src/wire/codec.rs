@@ -4,9 +4,9 @@
 //! version first. `Reader` and `Writer` implement the whole wire format.
 
 use bytes::Bytes;
+use klar_base::ids::TopicId;
 
 use super::{Reader, Writer};
-use crate::ids::TopicId;
 
 /// Something that reads and writes itself in a given version: an array's element, a message's part.
 pub trait Item: Sized {

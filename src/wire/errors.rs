@@ -1,4 +1,4 @@
-//! The protocol's error codes, generated from `assets/protocol/errors.txt`.
+//! The protocol's error codes, generated from `src/wire/protocol/errors.txt`.
 
 include!(concat!(env!("OUT_DIR"), "/errors.rs"));
 

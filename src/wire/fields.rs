@@ -7,9 +7,9 @@
 use std::ops::Range;
 
 use bytes::Bytes;
+use klar_base::ids::TopicId;
 
 use super::{ApiKey, DecodeError, Reader, apis, response};
-use crate::ids::TopicId;
 
 /// How many nodes one tree may have; further elements are left out.
 pub const MAX_NODES: usize = 10_000;

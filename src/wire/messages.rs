@@ -1,4 +1,4 @@
-//! The messages, generated from `assets/protocol/` by the build script in `wire/codegen`.
+//! The messages, generated from `src/wire/protocol/` by the build script in `wire/codegen`.
 //!
 //! One module per API with its request and response, one per kind of record value. Fields have the names
 //! and types of the definitions; `Default` gives the protocol's defaults, empty where it names none.
@@ -6,10 +6,11 @@
 #![allow(clippy::all, clippy::pedantic, clippy::too_many_lines)]
 
 mod prelude {
+    pub use bytes::Bytes;
+    pub use klar_base::ids::TopicId;
+
     pub(super) use super::super::codec::message;
     pub use super::super::{DecodeError, EncodeError, Item, Reader, RecordRanges, Writer};
-    pub use crate::ids::TopicId;
-    pub use bytes::Bytes;
 }
 
 include!(concat!(env!("OUT_DIR"), "/messages.rs"));

@@ -5,9 +5,9 @@
 //! slices of the frame and cost nothing. Does not know any message.
 
 use bytes::Bytes;
+use klar_base::ids::TopicId;
 
 use super::{DecodeError, Item, RecordRanges};
-use crate::ids::TopicId;
 
 /// A frame being read, and how much may still be built from it.
 #[derive(Debug, Clone)]

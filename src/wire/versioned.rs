@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::{EncodeError, Reader, Writer};
 
 /// The version, followed by what `body` writes.
-pub(crate) fn versioned(
+pub fn versioned(
     version: i16,
     body: impl FnOnce(&mut Writer) -> Result<(), EncodeError>,
 ) -> Result<Bytes, EncodeError> {
@@ -17,7 +17,7 @@ pub(crate) fn versioned(
 }
 
 /// The version and a reader of the message; `None` if the bytes are too short for a version.
-pub(crate) fn split_version(bytes: &[u8]) -> Option<(i16, Reader)> {
+pub fn split_version(bytes: &[u8]) -> Option<(i16, Reader)> {
     let (version, rest) = bytes.split_first_chunk::<2>()?;
     let reader = Reader::new(Bytes::copy_from_slice(rest));
     Some((i16::from_be_bytes(*version), reader))

@@ -4,9 +4,9 @@
 //! else lives in one allocation whose slices the parts share. Does not know any message.
 
 use bytes::Bytes;
+use klar_base::ids::TopicId;
 
 use super::{EncodeError, Item, RecordRanges};
-use crate::ids::TopicId;
 
 /// Room for the length before a frame.
 const PREFIX_BYTES: usize = 4;

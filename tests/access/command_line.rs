@@ -4,7 +4,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use klar::{Cluster, ClusterConfig};
+use klar::Cluster;
+use klar::ClusterConfig;
 
 use crate::mock::Mock;
 

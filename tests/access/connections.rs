@@ -3,8 +3,8 @@
 use std::io::{self, Write as _};
 use std::net::SocketAddr;
 
-use klar::access::Access;
 use klar::client::Address;
+use klar_access::Access;
 
 use crate::mock::{Judge, Mock, listen, only};
 use crate::{assert_like, outcome, read};

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use klar::access::{Password, Passwords, Profile, Secret, addresses};
+use klar_access::{Password, Passwords, Profile, Secret, addresses};
 
 use crate::mock::{Mock, only};
 use crate::{KEYS, assert_like, outcome, read, read_bytes};

@@ -9,7 +9,7 @@ mod connections;
 mod files;
 mod mock;
 
-use klar::access::{Access, ConfigError, Passwords, Profile};
+use klar_access::{Access, ConfigError, Passwords, Profile};
 
 const KEYS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/access/keys");
 
@@ -40,7 +40,7 @@ fn outcome(access: &Access) -> String {
         return "in".into();
     };
     assert!(!format!("{error:?}").contains("-secret"), "{error}");
-    let trouble = klar::access::failure(&error).unwrap();
+    let trouble = klar_access::failure(&error).unwrap();
     assert!(!trouble.failure.what_to_do.is_empty());
     let end = if trouble.is_final { " (final)" } else { "" };
     format!("{}: {error}{end}", trouble.failure.name)

@@ -13,7 +13,7 @@ use rustls::{
     RootCertStore, ServerConfig, ServerConnection, SignatureAlgorithm, SignatureScheme, StreamOwned,
 };
 
-const KEYS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/access/keys");
+use super::KEYS;
 
 /// Answers a SASL message, or rejects it with a reason.
 pub type Judge = fn(&str) -> Result<String, String>;

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
-use klar::access::{Access, failure};
+use klar_access::{Access, failure};
 
 use crate::apache::Apache;
 

@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use klar::access::Access;
 use klar::ids::{BrokerId, Offset, PartitionIndex};
 use klar::inspect::*;
 use klar::source::Source as _;
+use klar_access::Access;
 
 use crate::apache::Apache;
 use crate::install;

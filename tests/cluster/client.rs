@@ -5,14 +5,14 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use bytes::Bytes;
-use klar::wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
-use klar::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
-use klar::wire::messages::produce::{
+use klar_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
+use klar_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
+use klar_wire::messages::produce::{
     PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
 };
-use klar::wire::records::{BatchBuilder, Record, batches};
-use klar::wire::request::RequestHeader;
-use klar::wire::{ApiKey, Reader, Writer, response};
+use klar_wire::records::{BatchBuilder, Record, batches};
+use klar_wire::request::RequestHeader;
+use klar_wire::{ApiKey, Reader, Writer, response};
 
 pub struct Client {
     pub stream: TcpStream,

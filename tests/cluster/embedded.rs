@@ -3,9 +3,11 @@
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
+use klar::Cluster;
+use klar::ClusterConfig;
+use klar::ClusterError;
 use klar::ids::{BrokerId, Offset, PartitionIndex};
 use klar::inspect::{ClusterSnapshot, Command};
-use klar::{Cluster, ClusterConfig, ClusterError};
 
 fn values(cluster: &Cluster, topic: &str) -> Vec<String> {
     let records = cluster.records(topic).unwrap();

@@ -14,9 +14,9 @@ use klar::inspect::{
     BrokerState, ClusterSnapshot, Command, ConsumerSnapshot, ConsumerState, EventKind, GroupMember,
     PaceSnapshot,
 };
-use klar::lessons::{Lesson, Phase, Run};
 use klar::source::Source;
 use klar::source::live::LiveSource;
+use klar_source::lessons::{Lesson, Phase, Run};
 
 /// How long an answer may take before the lesson counts as wrong. Nothing is measured by it.
 const PATIENCE: Duration = Duration::from_secs(90);
@@ -69,7 +69,7 @@ fn no_lesson_is_without_a_test() {
     let mut files: Vec<String> = files.map(|file| stem(file.unwrap().path())).collect();
     files.sort();
     assert_eq!(files, TESTED);
-    assert_eq!(klar::lessons::all().len(), TESTED.len());
+    assert_eq!(klar_source::lessons::all().len(), TESTED.len());
 }
 
 #[test]
@@ -342,7 +342,7 @@ impl Answered<'_> {
 }
 
 fn dir() -> std::path::PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("assets/lessons")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("src/source/lessons/files")
 }
 
 pub(crate) fn read(file: &str) -> Lesson {

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use klar::cluster::{Cluster, ClusterConfig};
 use klar::inspect::{ClusterSnapshot, Command, EventKind};
-use klar::lessons::{Phase, Run};
 use klar::source::Source;
 use klar::source::live::LiveSource;
+use klar_source::lessons::{Phase, Run};
 
 use crate::lessons::{leave, read, until};
 

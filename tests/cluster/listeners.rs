@@ -2,9 +2,9 @@
 
 use std::net::TcpListener;
 
-use klar::wire::ApiKey;
-use klar::wire::messages::metadata::{MetadataRequest, MetadataResponse};
-use klar::wire::messages::produce::ProduceResponse;
+use klar_wire::ApiKey;
+use klar_wire::messages::metadata::{MetadataRequest, MetadataResponse};
+use klar_wire::messages::produce::ProduceResponse;
 
 use crate::client::{Client, produce_request};
 use crate::program::{Klar, command, eventually};

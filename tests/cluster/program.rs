@@ -7,7 +7,7 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use klar::cluster::control::socket_of;
-use klar::system::{LocalClient, connect};
+use klar_system::{LocalClient, connect};
 use serde::Deserialize;
 use tempfile::TempDir;
 

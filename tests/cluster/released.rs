@@ -14,9 +14,9 @@ use std::time::{Duration, Instant};
 
 use klar::inspect::EventKind;
 use klar::source::recording::Recording;
-use klar::wire::ApiKey;
-use klar::wire::messages::fetch::FetchRequest;
-use klar::wire::records::Record;
+use klar_wire::ApiKey;
+use klar_wire::messages::fetch::FetchRequest;
+use klar_wire::records::Record;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tempfile::TempDir;

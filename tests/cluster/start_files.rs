@@ -250,7 +250,7 @@ fn scenes_and_examples_are_applied_as_they_stand() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let dir = fresh_dir();
     let klar = Klar::with(&["--port", "0", "--ephemeral", "--brokers", "3"]);
-    let mut files: Vec<_> = std::fs::read_dir(root.join("assets/scenes"))
+    let mut files: Vec<_> = std::fs::read_dir(root.join("src/app/assets/scenes"))
         .unwrap()
         .map(|entry| entry.unwrap().path())
         .collect();

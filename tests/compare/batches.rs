@@ -4,7 +4,7 @@
 //! no honest producer would write; `[{records: …}, {records: …}]` is several batches.
 
 use klar::ids::{ProducerEpoch, ProducerId};
-use klar::wire::records::{BatchBuilder, BatchHeader, Codec};
+use klar_wire::records::{BatchBuilder, BatchHeader, Codec};
 use serde_json::{Value, json};
 
 /// Where a header's fields lie that a batch may lie about.
@@ -105,7 +105,7 @@ fn push(builder: &mut BatchBuilder, record: &Value) {
 /// The batches in these bytes, field by field. Empty ones are left out: Apache Kafka serves some after compaction, klar
 /// none, and clients skip them.
 pub fn read(bytes: &[u8]) -> Value {
-    klar::wire::records::batches(bytes)
+    klar_wire::records::batches(bytes)
         .filter(|found| {
             found
                 .as_ref()
@@ -134,7 +134,7 @@ pub fn read(bytes: &[u8]) -> Value {
         .collect()
 }
 
-fn records(view: &klar::wire::records::BatchView<'_>) -> Vec<Value> {
+fn records(view: &klar_wire::records::BatchView<'_>) -> Vec<Value> {
     let text = |bytes: &[u8]| match bytes.len() {
         0..=200 => bytes.escape_ascii().to_string(),
         length => format!("{length} bytes, crc {}", crc32c::crc32c(bytes)),

@@ -8,20 +8,20 @@ use std::sync::OnceLock;
 
 use bytes::Bytes;
 use klar::ids::TopicId;
-use klar::wire::fields::{self, Node, Side, Value as Found};
-use klar::wire::request::RequestHeader;
-use klar::wire::{ApiKey, Writer};
+use klar_wire::fields::{self, Node, Side, Value as Found};
+use klar_wire::request::RequestHeader;
+use klar_wire::{ApiKey, Writer};
 use serde_json::{Map, Value, json};
 
 use crate::batches;
 use crate::model::{Definition, Field, Kind, Role, Struct};
 use crate::parse;
 
-/// Every API and every value in records, as `assets/protocol` defines them.
+/// Every API and every value in records, as `src/wire/protocol` defines them.
 pub fn definitions() -> &'static [Definition] {
     static ALL: OnceLock<Vec<Definition>> = OnceLock::new();
     ALL.get_or_init(|| {
-        let folder = crate::root().join("assets/protocol");
+        let folder = crate::root().join("src/wire/protocol");
         let files = fs::read_dir(folder).unwrap().map(|file| file.unwrap());
         files
             .filter(|file| {

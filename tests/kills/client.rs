@@ -6,17 +6,17 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use klar::ids::{ProducerEpoch, ProducerId};
-use klar::wire::messages::create_topics::{
+use klar_wire::messages::create_topics::{
     CreatableTopic, CreateTopicsRequest, CreateTopicsResponse,
 };
-use klar::wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
-use klar::wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
-use klar::wire::messages::produce::{
+use klar_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
+use klar_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use klar_wire::messages::produce::{
     PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
 };
-use klar::wire::records::{BatchBuilder, batches};
-use klar::wire::request::RequestHeader;
-use klar::wire::{ApiKey, Reader, Writer, response};
+use klar_wire::records::{BatchBuilder, batches};
+use klar_wire::request::RequestHeader;
+use klar_wire::{ApiKey, Reader, Writer, response};
 
 const TOPIC: &str = "numbers";
 const TIMEOUT: Duration = Duration::from_secs(30);

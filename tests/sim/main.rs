@@ -10,7 +10,7 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use klar::lab::{self, PROFILES, Schedule, Watch};
+use klar_sim::{PROFILES, Schedule, Watch};
 
 const SEEDS: RangeInclusive<u64> = 1..=8;
 
@@ -31,7 +31,7 @@ fn kept_schedules_stay_fine() {
 
 #[test]
 fn the_first_seeds_break_nothing() {
-    let planned = SEEDS.map(|seed| (format!("seed {seed}"), lab::plan(seed, &PROFILES[0])));
+    let planned = SEEDS.map(|seed| (format!("seed {seed}"), klar_sim::plan(seed, &PROFILES[0])));
     run(&planned.collect::<Vec<_>>());
 }
 
@@ -42,7 +42,7 @@ fn transactions_survive_failing_disks_and_power_losses() {
         .find(|one| one.name == "transactions-disk")
         .unwrap();
     let planned = [270_000_024, 270_000_025, 270_000_035]
-        .map(|seed| (format!("seed {seed}"), lab::plan(seed, profile)));
+        .map(|seed| (format!("seed {seed}"), klar_sim::plan(seed, profile)));
     run(&planned);
 }
 
@@ -63,7 +63,7 @@ fn run(schedules: &[(String, Schedule)]) {
 }
 
 fn violations((name, schedule): &(String, Schedule)) -> Vec<String> {
-    let report = lab::run(schedule, Watch::default());
+    let report = klar_sim::run(schedule, Watch::default());
     let found = report.violations.iter();
     found.map(|one| format!("{name}: {one}")).collect()
 }

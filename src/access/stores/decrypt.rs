@@ -8,7 +8,7 @@ use cbc::cipher::{BlockCipherDecrypt, BlockModeDecrypt as _, InnerIvInit as _, K
 use ring::{digest, pbkdf2};
 
 use super::{StoreError, utf16};
-use crate::access::der::{Der, Malformed, OCTETS};
+use crate::der::{Der, Malformed, OCTETS};
 
 /// Java's limit, too.
 const MAX_ITERATIONS: u32 = 5_000_000;

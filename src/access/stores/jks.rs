@@ -3,7 +3,7 @@
 use ring::digest::{Digest, SHA1_FOR_LEGACY_USE_ONLY, SHA1_OUTPUT_LEN, digest};
 
 use super::{Store, StoreError, Unlock, utf16};
-use crate::access::der::{Der, Malformed, OCTETS};
+use crate::der::{Der, Malformed, OCTETS};
 
 const VERSION: usize = 2;
 const PRIVATE_KEY: usize = 1;

@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 
 use super::{Store, StoreError, Unlock, decrypt};
-use crate::access::der::{Der, Malformed};
+use crate::der::{Der, Malformed};
 
 pub fn read(text: &str, unlock: Unlock, store: &mut Store) -> Result<(), StoreError> {
     // kcat's files have no escapes, so `\n` arrives as it was typed.

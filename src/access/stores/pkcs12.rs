@@ -4,7 +4,7 @@ use ring::hmac;
 
 use super::decrypt::{self, Derivation, Purpose};
 use super::{Store, StoreError, Unlock};
-use crate::access::der::{Der, EXPLICIT, IMPLICIT, OCTETS};
+use crate::der::{Der, EXPLICIT, IMPLICIT, OCTETS};
 
 const VERSION: u32 = 3;
 const PLAIN_CONTENT: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01\x07\x01";

@@ -3,10 +3,10 @@
 use egui::Key;
 
 use super::{Action, Keys};
-use crate::app::input::focus::is_on_tiles;
-use crate::app::query::fault_text;
-use crate::app::scene::Scene;
-use crate::app::state::{BrokerTab, ClusterTab, Selection};
+use crate::input::focus::is_on_tiles;
+use crate::query::fault_text;
+use crate::scene::Scene;
+use crate::state::{BrokerTab, ClusterTab, Selection};
 
 /// An action that shows a tab.
 macro_rules! tab {

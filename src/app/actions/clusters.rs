@@ -3,8 +3,8 @@
 use egui::Key;
 
 use super::{Action, Keys, keyed};
-use crate::app::scene::Scene;
-use crate::app::state::ClusterWish;
+use crate::scene::Scene;
+use crate::state::ClusterWish;
 
 const GROUP: &str = "Clusters";
 

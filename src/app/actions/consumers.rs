@@ -1,11 +1,12 @@
 //! Actions on one of klar's own consumers.
 
+use klar_inspect::{Command, ConsumerSnapshot};
+
 use super::Action;
-use crate::app::query::consumers::{Act, acts, start};
-use crate::app::query::undo::{self, Undo};
-use crate::app::scene::Scene;
-use crate::app::state::Selection;
-use crate::inspect::{Command, ConsumerSnapshot};
+use crate::query::consumers::{Act, acts, start};
+use crate::query::undo::{self, Undo};
+use crate::scene::Scene;
+use crate::state::Selection;
 
 /// Does it. Who crashes or leaves can be followed by another one with the same plan.
 pub fn perform(scene: &mut Scene<'_>, consumer: &ConsumerSnapshot, act: Act) {

@@ -1,10 +1,11 @@
 //! Actions that start, cancel and resume copies between clusters.
 
+use klar_inspect::CopyState;
+
 use super::Action;
 use super::transfers::topic;
-use crate::app::scene::Scene;
-use crate::app::state::{CopyLine, CopyStart, Dialog};
-use crate::inspect::CopyState;
+use crate::scene::Scene;
+use crate::state::{CopyLine, CopyStart, Dialog};
 
 const GROUP: &str = "Copies between clusters";
 pub const MOVE: &str = "Move topics to another cluster";

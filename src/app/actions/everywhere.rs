@@ -1,14 +1,14 @@
 //! Actions that work in every view.
 
 use egui::Key;
+use klar_inspect::Command;
 
 use super::consumers::{act, do_act, has_act};
 use super::past::can_go_back;
 use super::{Action, Keys};
-use crate::app::query::consumers::Act;
-use crate::app::scene::Scene;
-use crate::app::state::{Dialog, ThemeChoice, TopicTab, ViewKey};
-use crate::inspect::Command;
+use crate::query::consumers::Act;
+use crate::scene::Scene;
+use crate::state::{Dialog, ThemeChoice, TopicTab, ViewKey};
 
 pub const ACTIONS: &[Action] = &[
     Action {

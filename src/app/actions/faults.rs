@@ -1,14 +1,14 @@
 //! Actions that break and repair the selection.
 
 use egui::Key;
+use klar_base::ids::BrokerId;
+use klar_inspect::Command;
 
 use super::{Action, KeyEffect, Keys};
-use crate::app::query::faults::{self, Offer, Verb};
-use crate::app::query::undo::Undo;
-use crate::app::scene::Scene;
-use crate::app::state::{Dialog, Selection};
-use crate::ids::BrokerId;
-use crate::inspect::Command;
+use crate::query::faults::{self, Offer, Verb};
+use crate::query::undo::Undo;
+use crate::scene::Scene;
+use crate::state::{Dialog, Selection};
 
 /// What the selection offers.
 pub fn on_selection(scene: &Scene<'_>) -> Vec<Offer> {

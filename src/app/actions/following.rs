@@ -1,12 +1,12 @@
 //! Following one record key through every view.
 
 use egui::Key;
+use klar_inspect::RecordAnswer;
 
 use super::{Action, Keys};
-use crate::app::query::keys::{RecordKey, key_of};
-use crate::app::scene::Scene;
-use crate::app::state::Selection;
-use crate::inspect::RecordAnswer;
+use crate::query::keys::{RecordKey, key_of};
+use crate::scene::Scene;
+use crate::state::Selection;
 
 const GROUP: &str = "Topics";
 

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use egui::Key;
+use klar_base::ids::PartitionIndex;
+use klar_inspect::{Command, GroupSnapshot};
 
 use super::{Action, Keys, next_row, previous_row};
-use crate::app::query::consumers::stoppable;
-use crate::app::query::groups::can_join;
-use crate::app::scene::Scene;
-use crate::app::state::{Dialog, GroupTab};
-use crate::ids::PartitionIndex;
-use crate::inspect::{Command, GroupSnapshot};
+use crate::query::consumers::stoppable;
+use crate::query::groups::can_join;
+use crate::scene::Scene;
+use crate::state::{Dialog, GroupTab};
 
 const GROUP: &str = "Groups";
 

@@ -1,11 +1,12 @@
 //! The fix that an empty list offers below its reason for being empty.
 
-use crate::app::query::consumers::start;
-use crate::app::query::groups::can_join;
-use crate::app::query::nothing::Help;
-use crate::app::scene::Scene;
-use crate::app::state::{Dialog, GroupTab, TopicTab};
-use crate::inspect::{Command, ConsumerReads, ConsumerSnapshot, ReadFrom};
+use klar_inspect::{Command, ConsumerReads, ConsumerSnapshot, ReadFrom};
+
+use crate::query::consumers::start;
+use crate::query::groups::can_join;
+use crate::query::nothing::Help;
+use crate::scene::Scene;
+use crate::state::{Dialog, GroupTab, TopicTab};
 
 /// Whether what is watched lets this be done.
 pub fn can(scene: &Scene<'_>, help: &Help) -> bool {

@@ -2,9 +2,9 @@
 
 use egui::{Key, Modifiers};
 
-use crate::app::input::hands::Hands;
-use crate::app::input::presses::KeyPress;
-use crate::app::state::UiState;
+use crate::input::hands::Hands;
+use crate::input::presses::KeyPress;
+use crate::state::UiState;
 
 /// A key with its modifiers. A sign or a digit stands for its character, whichever keys type it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -234,7 +234,7 @@ fn show(scene: &mut Scene<'_>, keys: Keys, does: &str) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::app::state::UiState;
+    use crate::state::UiState;
 
     /// Keys that mean two things in the tables of every view, with the actions that share them.
     fn shared() -> Vec<(String, Vec<&'static str>)> {

@@ -1,14 +1,14 @@
 //! Moving the replicas and the leader of the selected partition.
 
 use egui::Key;
+use klar_base::ids::BrokerId;
+use klar_inspect::{Command, PartitionSnapshot};
 
 use super::faults::perform;
 use super::{Action, Keys};
-use crate::app::query::moves::{Watched, cancel, is_moving, target, watch};
-use crate::app::scene::Scene;
-use crate::app::state::Dialog;
-use crate::ids::BrokerId;
-use crate::inspect::{Command, PartitionSnapshot};
+use crate::query::moves::{Watched, cancel, is_moving, target, watch};
+use crate::scene::Scene;
+use crate::state::Dialog;
 
 /// Begins a move from the open dialog and watches for its end.
 pub fn begin(scene: &mut Scene<'_>, topic: &str, partition: &PartitionSnapshot, then: &[BrokerId]) {

@@ -1,11 +1,11 @@
 //! Pause, slow motion and step.
 
 use egui::Key;
+use klar_inspect::Command;
 
 use super::{Action, KeyEffect, Keys, keyed};
-use crate::app::query::pace::{SLOWDOWNS, nearest};
-use crate::app::scene::Scene;
-use crate::inspect::Command;
+use crate::query::pace::{SLOWDOWNS, nearest};
+use crate::scene::Scene;
 
 fn slow_to(scene: &mut Scene<'_>, nth: usize) {
     if let Some(times) = SLOWDOWNS.get(nth) {

@@ -1,13 +1,13 @@
 //! Actions that jump to a moment of the last minutes, play on from there, and return to the present.
 
 use egui::Key;
+use klar_base::ids::Time;
+use klar_inspect::Event;
+use klar_inspect::failover::Failover;
 
 use super::{Action, Keys, keyed};
-use crate::app::scene::Scene;
-use crate::app::state::{Dialog, Looking, SLOWDOWNS, ViewKey};
-use crate::ids::Time;
-use crate::inspect::Event;
-use crate::inspect::failover::Failover;
+use crate::scene::Scene;
+use crate::state::{Dialog, Looking, SLOWDOWNS, ViewKey};
 
 /// What leads to an event is shown from so long before it, milliseconds: at 1/50, five seconds.
 const LEAD_MS: i64 = 100;

@@ -4,8 +4,8 @@ use egui::Key;
 
 use super::lessons::can;
 use super::{Action, Keys};
-use crate::app::scene::Scene;
-use crate::app::state::lessons::Ask;
+use crate::scene::Scene;
+use crate::state::lessons::Ask;
 
 const GROUP: &str = "Present";
 

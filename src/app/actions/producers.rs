@@ -1,9 +1,10 @@
 //! Actions on the transaction of one of klar's own producers.
 
+use klar_inspect::{Command, EndTransaction};
+
 use super::Action;
-use crate::app::scene::Scene;
-use crate::app::state::Selection;
-use crate::inspect::{Command, EndTransaction};
+use crate::scene::Scene;
+use crate::state::Selection;
 
 pub const ACTIONS: &[Action] = &[
     act("Commit this producer's transaction", |scene| {

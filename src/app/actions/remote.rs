@@ -1,12 +1,12 @@
 //! Actions that only a remote cluster has: its lock, and the tabs of its Cluster view.
 
 use egui::Key;
+use klar_inspect::Command;
 
 use super::{Action, Keys, keyed};
-use crate::app::query::reported::is_current;
-use crate::app::scene::Scene;
-use crate::app::state::{ClusterTab, Dialog, ViewKey};
-use crate::inspect::Command;
+use crate::query::reported::is_current;
+use crate::scene::Scene;
+use crate::state::{ClusterTab, Dialog, ViewKey};
 
 const GROUP: &str = "Remote clusters";
 

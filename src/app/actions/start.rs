@@ -1,12 +1,12 @@
 //! Actions that fill a cluster: start files, and scenes, which can be removed with everything they created.
 
 use egui::Key;
+use klar_inspect::Command;
 
 use super::{Action, Keys};
-use crate::app::query::scenes::{SCENES, StartScene};
-use crate::app::scene::Scene;
-use crate::app::state::Dialog;
-use crate::inspect::Command;
+use crate::query::scenes::{SCENES, StartScene};
+use crate::scene::Scene;
+use crate::state::Dialog;
 
 /// Makes what a scene describes.
 pub fn fill(scene: &mut Scene<'_>, start: &'static StartScene) {

@@ -1,8 +1,9 @@
 //! Actions of the Timeline view.
 
+use klar_inspect::{EventFilter, EventGroup};
+
 use super::Action;
-use crate::app::query::reported;
-use crate::inspect::{EventFilter, EventGroup};
+use crate::query::reported;
 
 /// An action that shows or hides a group.
 macro_rules! group {

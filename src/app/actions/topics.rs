@@ -3,9 +3,9 @@
 use egui::Key;
 
 use super::{Action, Keys, next_row, previous_row};
-use crate::app::query::transactions::has_some;
-use crate::app::scene::Scene;
-use crate::app::state::{LaneMove, TopicTab};
+use crate::query::transactions::has_some;
+use crate::scene::Scene;
+use crate::state::{LaneMove, TopicTab};
 
 const GROUP: &str = "Topics";
 

@@ -1,12 +1,12 @@
 //! Actions on the transactions of any producer.
 
 use egui::Key;
+use klar_base::ids::{Offset, PartitionIndex};
 
 use super::{Action, Keys, keyed};
-use crate::app::query::transactions::Open;
-use crate::app::scene::Scene;
-use crate::app::state::{BrowseStart, Dialog, Selection, TopicTab};
-use crate::ids::{Offset, PartitionIndex};
+use crate::query::transactions::Open;
+use crate::scene::Scene;
+use crate::state::{BrowseStart, Dialog, Selection, TopicTab};
 
 const GROUP: &str = "Clients";
 

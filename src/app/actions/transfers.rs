@@ -1,12 +1,12 @@
 //! Actions that start, end and show imports and exports of records.
 
 use egui::Key;
+use klar_inspect::{Command, TransferSnapshot, TransferState, TransferWay};
 
 use super::{Action, Keys, keyed};
-use crate::app::query::transfers::shown;
-use crate::app::scene::Scene;
-use crate::app::state::{BrowseStart, Dialog, TopicTab};
-use crate::inspect::{Command, TransferSnapshot, TransferState, TransferWay};
+use crate::query::transfers::shown;
+use crate::scene::Scene;
+use crate::state::{BrowseStart, Dialog, TopicTab};
 
 const GROUP: &str = "Files of records";
 

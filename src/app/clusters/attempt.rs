@@ -1,10 +1,11 @@
 //! One attempt to connect to a cluster. It waits for the keyring, the disk and the network, so it runs on its own thread.
 //! It changes nothing, so cancelling it only discards its result.
 
+use klar_access::{Access, Password, Passwords, Profile};
+use klar_inspect::Failure;
+use klar_system::Keyring;
+
 use super::passwords;
-use crate::access::{self, Access, Password, Passwords, Profile};
-use crate::inspect::Failure;
-use crate::system::Keyring;
 
 pub struct Attempt {
     pub profile: Profile,
@@ -62,7 +63,7 @@ impl Attempt {
 fn check(access: Access) -> Result<Access, Failure> {
     match access.check() {
         Ok(()) => Ok(access),
-        Err(error) => Err(match access::failure(&error) {
+        Err(error) => Err(match klar_access::failure(&error) {
             Some(trouble) => trouble.failure.clone(),
             None => not_opened(error),
         }),

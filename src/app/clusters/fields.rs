@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use egui::{Key, Response, Ui};
+use klar_access::{MECHANISMS, PROTOCOLS, Password, Passwords, Profile, TOKEN_URL};
 
-use crate::access::{MECHANISMS, PROTOCOLS, Password, Passwords, Profile, TOKEN_URL};
-use crate::app::dialogs::file_field::{FileField, Purpose};
-use crate::app::widgets::{self, Facts};
+use crate::dialogs::file_field::{FileField, Purpose};
+use crate::widgets::{self, Facts};
 
 const PROTOCOL: &str = "security.protocol";
 const MECHANISM: &str = "sasl.mechanism";

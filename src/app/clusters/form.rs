@@ -1,17 +1,17 @@
 //! The dialog *Open a cluster*, which also edits a known one.
 
 use egui::{Context, ScrollArea, Ui};
+use klar_access::{Access, Password, Passwords, Profile, addresses};
+use klar_inspect::{Failure, one_line};
+use klar_system::Keyring;
 
 use super::attempt::{Attempt, Attempted, not_opened};
 use super::fields::{Fields, Focus, is_entered};
 use super::saved::Described;
-use crate::access::{Access, Password, Passwords, Profile, addresses};
-use crate::app::desktop::ask::Ask;
-use crate::app::dialogs::show_failure;
-use crate::app::theme::space;
-use crate::app::widgets::{self, Facts};
-use crate::inspect::{Failure, one_line};
-use crate::system::Keyring;
+use crate::desktop::ask::Ask;
+use crate::dialogs::show_failure;
+use crate::theme::space;
+use crate::widgets::{self, Facts};
 
 const MAX_NAME_CHARS: usize = 80;
 /// Points below the fields that stay free for the buttons, and for a failure.

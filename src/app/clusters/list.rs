@@ -1,12 +1,12 @@
 //! The list of all clusters, open and saved, and the questions before one is closed or forgotten.
 
 use egui::{Align, Layout, ScrollArea, Ui};
+use klar_inspect::{Failure, one_line};
 
-use crate::app::dialogs::show_failure;
-use crate::app::state::ClusterWish;
-use crate::app::theme::{self, Theme, size, space};
-use crate::app::widgets;
-use crate::inspect::{Failure, one_line};
+use crate::dialogs::show_failure;
+use crate::state::ClusterWish;
+use crate::theme::{self, Theme, size, space};
+use crate::widgets;
 
 /// Points of the window's height that the list leaves to the rest of its dialog.
 const AROUND: f32 = 240.0;

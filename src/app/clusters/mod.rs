@@ -15,6 +15,11 @@ mod tabs;
 use std::time::Duration;
 
 use egui::{Context, Ui, ViewportCommand};
+use klar_access::{Access, Passwords, addresses};
+use klar_base::ids::Time;
+use klar_inspect::{Failure, Severity, TransferState};
+use klar_source::remote::{Remote, RemoteBackend};
+use klar_system::Keyring;
 
 use self::attempt::not_opened;
 pub use self::saved::{Described, Saved};
@@ -24,11 +29,6 @@ use super::input::hands::Hands;
 use super::state::notices::Notice;
 use super::state::{ClusterWish, OpenCluster};
 use super::theme::Theme;
-use crate::access::{Access, Passwords, addresses};
-use crate::ids::Time;
-use crate::inspect::{Failure, Severity, TransferState};
-use crate::source::remote::{Remote, RemoteSource};
-use crate::system::Keyring;
 
 /// The place of klar's own cluster among the tabs.
 const OWN: usize = 0;
@@ -41,6 +41,7 @@ pub struct Clusters {
     shown: usize,
     saved: Saved,
     sheet: Option<Sheet>,
+    backend: RemoteBackend,
     keyring: Keyring,
     keyring_changes: passwords::Changes,
     /// How long news wait for their frame.
@@ -68,7 +69,8 @@ impl Tab {
 
 impl Clusters {
     /// A window that shows klar's own cluster, or a recording.
-    pub fn new(own: App, saved: Saved, keyring: Keyring) -> Clusters {
+    pub fn new(mut own: App, saved: Saved, keyring: Keyring, backend: RemoteBackend) -> Clusters {
+        own.state.copies.backend = Some(backend);
         let name = match own.source.latest().data_dir {
             Some(_) => "klar's own",
             None => "klar's own (temporary)",
@@ -87,6 +89,7 @@ impl Clusters {
             shown: OWN,
             saved,
             sheet: None,
+            backend,
             keyring,
             keyring_changes: passwords::Changes::default(),
             pace: Duration::ZERO,
@@ -237,12 +240,12 @@ impl Clusters {
             let why = format!("A window holds {MAX_OPEN_CLUSTERS} clusters. Close one first");
             return Err(not_opened(why));
         }
-        let source = RemoteSource::open(Remote {
+        let source = (self.backend.open)(Remote {
             name: cluster.name.clone(),
             marked: cluster.marked,
             access: access.clone(),
         });
-        let mut app = App::new(Box::new(source.map_err(not_opened)?), None);
+        let mut app = App::new(source.map_err(not_opened)?, None);
         app.wake(ctx, self.pace);
         if !access.ignored().is_empty() {
             app.notices.show(Notice {

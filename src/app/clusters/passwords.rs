@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use crate::access::{Password, Passwords, Secret};
-use crate::app::desktop::ask::Ask;
-use crate::inspect::Failure;
-use crate::system::Keyring;
+use klar_access::{Password, Passwords, Secret};
+use klar_inspect::Failure;
+use klar_system::Keyring;
+
+use crate::desktop::ask::Ask;
 
 const MAX_WAITING_CHANGES: usize = 32;
 

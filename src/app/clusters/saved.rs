@@ -6,11 +6,10 @@
 use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
+use klar_access::{Profile, addresses};
+use klar_inspect::Failure;
+use klar_system::{NewFile, open_regular};
 use serde::{Deserialize, Serialize};
-
-use crate::access::{Profile, addresses};
-use crate::inspect::Failure;
-use crate::system::{NewFile, open_regular};
 
 const VERSION: u32 = 1;
 const MAX_CLUSTERS: usize = 200;

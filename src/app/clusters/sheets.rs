@@ -1,18 +1,18 @@
 //! The dialogs about clusters, and what their answers change. They belong to the window, not to the cluster it shows.
 
 use egui::{Context, Ui};
+use klar_access::Access;
+use klar_inspect::Failure;
 
 use super::form::{Ending, Form, Standing};
 use super::list::{self, Choice, Row};
 use super::passwords::Change;
 use super::saved::Described;
 use super::{Clusters, OWN, detail, passwords};
-use crate::access::Access;
-use crate::app::dialogs::{Closing, Top, modal};
-use crate::app::input::dropping;
-use crate::app::state::Dialog;
-use crate::app::theme::size;
-use crate::inspect::Failure;
+use crate::dialogs::{Closing, Top, modal};
+use crate::input::dropping;
+use crate::state::Dialog;
+use crate::theme::size;
 
 /// The share of the window's height above a dialog. The form grows downwards as fields appear.
 const ABOVE: f32 = 0.07;

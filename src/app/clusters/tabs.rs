@@ -4,11 +4,11 @@ use egui::{
     Align2, Color32, Context, CornerRadius, Frame, Id, LayerId, Margin, Order, Panel, Role, Sense,
     Stroke, StrokeKind, Ui, WidgetInfo, vec2,
 };
+use klar_inspect::one_line;
 
-use crate::app::state::{ClusterWish, OpenCluster};
-use crate::app::theme::{self, Theme, radius, size, space};
-use crate::app::widgets;
-use crate::inspect::one_line;
+use crate::state::{ClusterWish, OpenCluster};
+use crate::theme::{self, Theme, radius, size, space};
+use crate::widgets;
 
 /// Points that the link after the tabs takes, and the most that a tab does.
 const LINK: f32 = 130.0;

@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 
-use crate::app::format;
-use crate::inspect::{Event, EventForm, Failure};
-use crate::system::NewFile;
+use klar_inspect::{Event, EventForm, Failure};
+use klar_system::NewFile;
+
+use crate::format;
 
 /// Where a file goes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -92,9 +93,10 @@ fn failure(path: &Path, error: &io::Error) -> Failure {
 
 #[cfg(test)]
 mod tests {
+    use klar_base::ids::{BrokerId, Time};
+    use klar_inspect::EventKind;
+
     use super::*;
-    use crate::ids::{BrokerId, Time};
-    use crate::inspect::EventKind;
 
     fn events() -> Vec<Arc<Event>> {
         let killed = |number| Event {

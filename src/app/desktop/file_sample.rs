@@ -4,8 +4,8 @@ use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::Path;
 
-use crate::formats::{SAMPLE_BYTES, Sample, Wrong, sample};
-use crate::inspect::FileReading;
+use klar_formats::{SAMPLE_BYTES, Sample, Wrong, sample};
+use klar_inspect::FileReading;
 
 /// What a file shows of itself.
 #[derive(Debug, Clone, PartialEq, Eq)]

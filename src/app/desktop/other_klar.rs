@@ -8,8 +8,8 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 
-use crate::inspect::Failure;
-use crate::system::without_console;
+use klar_inspect::Failure;
+use klar_system::without_console;
 
 /// Bytes read of what it said last.
 const SAID_BYTES: i64 = 4 * 1024;

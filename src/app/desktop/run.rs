@@ -4,15 +4,17 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::access::Access;
-use crate::app::input::dropping;
-use crate::app::state::notices::Say;
-use crate::app::theme::{self, size};
-use crate::app::{App, Clusters, Described, Saved};
-use crate::inspect::CommandId;
-use crate::source::Source;
-use crate::source::recording::Recording;
-use crate::system::{Keyring, Pointer};
+use klar_access::Access;
+use klar_inspect::CommandId;
+use klar_source::Source;
+use klar_source::recording::Recording;
+use klar_source::remote::RemoteBackend;
+use klar_system::{Keyring, Pointer};
+
+use crate::input::dropping;
+use crate::state::notices::Say;
+use crate::theme::{self, size};
+use crate::{App, Clusters, Described, Saved};
 
 /// What a Debian-like system needs for the window, beyond a display.
 pub const SYSTEM_PACKAGES: &str = "libx11-6 libxcursor1 libxi6 libx11-xcb1 libxkbcommon-x11-0 libwayland-client0 libwayland-egl1 libegl1 libgl1 libgl1-mesa-dri";
@@ -72,12 +74,16 @@ pub fn has_display() -> bool {
 }
 
 /// Opens the window and returns when it was closed. Must be called on the main thread.
-pub fn run(source: Box<dyn Source>, options: WindowOptions) -> Result<(), RunError> {
+pub fn run(
+    source: Box<dyn Source>,
+    backend: RemoteBackend,
+    options: WindowOptions,
+) -> Result<(), RunError> {
     if !has_display() {
         return Err(RunError::NoDisplay);
     }
     // winit panics when a library it loads at run time is missing.
-    let outcome = catch_unwind(AssertUnwindSafe(|| open(source, options)));
+    let outcome = catch_unwind(AssertUnwindSafe(|| open(source, backend, options)));
     match outcome {
         Ok(Ok(())) => Ok(()),
         Ok(Err(error)) => Err(classify(error.to_string())),
@@ -111,7 +117,7 @@ fn panic_message(panic: &(dyn std::any::Any + Send)) -> String {
         .unwrap_or_else(|| "it stopped without a message".to_owned())
 }
 
-fn open(source: Box<dyn Source>, options: WindowOptions) -> eframe::Result {
+fn open(source: Box<dyn Source>, backend: RemoteBackend, options: WindowOptions) -> eframe::Result {
     let saved = Saved::beside(options.settings.as_deref());
     let mut app = App::new(source, options.settings);
     app.state_mut().copies.data_dir = options.data_dir;
@@ -142,7 +148,7 @@ fn open(source: Box<dyn Source>, options: WindowOptions) -> eframe::Result {
         native,
         Box::new(move |creation| {
             theme::install(&creation.egui_ctx);
-            let mut clusters = Clusters::new(app, saved, Keyring::DESKTOP);
+            let mut clusters = Clusters::new(app, saved, Keyring::DESKTOP, backend);
             clusters.wake(&creation.egui_ctx, pace(creation.gl.as_deref()));
             if let Some((cluster, access)) = options.connect {
                 clusters.begin_with(&creation.egui_ctx, cluster, access);
@@ -179,7 +185,7 @@ fn pace_of(renderer: &str) -> Duration {
 }
 
 /// `assets/icon/klar.svg` with 128 pixels a side.
-const ICON: &[u8] = include_bytes!("../../../assets/icon/klar.png");
+const ICON: &[u8] = include_bytes!("../assets/icon.png");
 
 /// What the title bar and the task list show where no desktop entry of klar's is installed.
 fn icon() -> egui::IconData {

@@ -7,7 +7,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use crate::app::state::Remembered;
+use crate::state::Remembered;
 
 /// Time between a change and its being written.
 const WRITE_AFTER: Duration = Duration::from_millis(250);
@@ -93,7 +93,7 @@ fn write(path: &PathBuf, choices: &Remembered) -> std::io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::app::state::{ThemeChoice, TopicChoices, TopicTab};
+    use crate::state::{ThemeChoice, TopicChoices, TopicTab};
 
     #[test]
     fn choices_come_back_and_a_damaged_file_means_defaults() {

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use egui::{CornerRadius, Frame, Label, Margin, RichText, Role, ScrollArea, Ui, WidgetInfo};
+use klar_inspect::{ClientPlace, Way, open_to_others};
 
-use crate::app::format;
-use crate::app::scene::Scene;
-use crate::app::theme::{self, Theme, radius, space};
-use crate::app::widgets;
-use crate::inspect::{ClientPlace, Way, open_to_others};
+use crate::format;
+use crate::scene::Scene;
+use crate::theme::{self, Theme, radius, space};
+use crate::widgets;
 
 /// One language's snippet.
 struct Snippet {

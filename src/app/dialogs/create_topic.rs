@@ -3,10 +3,10 @@
 use egui::{ComboBox, DragValue, Label, RichText, Ui};
 
 use super::{MAX_PARTITIONS, failure, is_waiting};
-use crate::app::forms::create_topic::{CreateTopicForm, broker_count, survives};
-use crate::app::scene::Scene;
-use crate::app::theme::{self, Theme, size, space};
-use crate::app::widgets;
+use crate::forms::create_topic::{CreateTopicForm, broker_count, survives};
+use crate::scene::Scene;
+use crate::theme::{self, Theme, size, space};
+use crate::widgets;
 
 /// The form, and whether its first field takes the keyboard.
 pub struct CreateTopic {

@@ -1,14 +1,14 @@
 //! Shows the state before and after a destructive command on a remote cluster, and asks for the name.
 
 use egui::{Key, Label, RichText, ScrollArea, Ui};
+use klar_inspect::{Command, one_line};
 
 use super::{failure, is_waiting, unlock};
-use crate::app::query::loss::{Loss, Named};
-use crate::app::scene::Scene;
-use crate::app::state::Dialog;
-use crate::app::theme::{self, Theme, size, space};
-use crate::app::widgets::{self, Cell, Column};
-use crate::inspect::{Command, one_line};
+use crate::query::loss::{Loss, Named};
+use crate::scene::Scene;
+use crate::state::Dialog;
+use crate::theme::{self, Theme, size, space};
+use crate::widgets::{self, Cell, Column};
 
 const COLUMNS: &[Column] = &[
     Column::text("what"),

@@ -4,16 +4,16 @@ use std::path::Path;
 use std::sync::Arc;
 
 use egui::Ui;
+use klar_base::ids::Time;
+use klar_inspect::{Event, EventForm};
 
 use super::file_field::{FileField, Purpose, named_by};
 use super::writing::Writing;
-use crate::app::desktop::export::{Export, Target, lines};
-use crate::app::scene::Scene;
-use crate::app::state::Dialog;
-use crate::app::theme::space;
-use crate::app::{format, widgets};
-use crate::ids::Time;
-use crate::inspect::{Event, EventForm};
+use crate::desktop::export::{Export, Target, lines};
+use crate::scene::Scene;
+use crate::state::Dialog;
+use crate::theme::space;
+use crate::{format, widgets};
 
 /// Where to, in which form, and what came of it.
 #[derive(Default)]

@@ -1,17 +1,17 @@
 //! The dialog that writes records of a topic to a file: all of them, a range, one partition, or what a search finds.
 
 use egui::{ComboBox, Label, RichText, Role, Ui, WidgetInfo};
+use klar_base::ids::Time;
+use klar_inspect::{BrowseQuery, Command, ExportPlan, TopicSnapshot};
 
 use super::file_field::{FileField, Purpose, named_by};
-use crate::app::desktop::ask::Ask;
-use crate::app::forms::export::{End, EndKind, ExportForm, FileKind, KINDS, most};
-use crate::app::query::reported;
-use crate::app::scene::Scene;
-use crate::app::state::Dialog;
-use crate::app::theme::{Theme, size, space};
-use crate::app::{format, widgets};
-use crate::ids::Time;
-use crate::inspect::{BrowseQuery, Command, ExportPlan, TopicSnapshot};
+use crate::desktop::ask::Ask;
+use crate::forms::export::{End, EndKind, ExportForm, FileKind, KINDS, most};
+use crate::query::reported;
+use crate::scene::Scene;
+use crate::state::Dialog;
+use crate::theme::{Theme, size, space};
+use crate::{format, widgets};
 
 /// Width of the text to look for, points.
 const FILTER: f32 = 160.0;

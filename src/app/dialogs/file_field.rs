@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 use std::task::Poll;
 
 use egui::{Key, Ui};
+use klar_base::ids::Time;
+use klar_inspect::file_name_part;
 
-use crate::app::desktop::pick_file::PickFile;
-use crate::app::{format, widgets};
-use crate::ids::Time;
-use crate::inspect::file_name_part;
+use crate::desktop::pick_file::PickFile;
+use crate::{format, widgets};
 
 /// Points the button beside the path takes.
 const CHOOSE: f32 = 96.0;

@@ -1,13 +1,13 @@
 //! The dialogs that confirm deleting a group, or its committed offset for a partition.
 
 use egui::Ui;
+use klar_base::ids::PartitionIndex;
+use klar_inspect::Command;
 
 use super::confirm;
-use crate::app::query::groups::member_names;
-use crate::app::scene::Scene;
-use crate::app::{format, widgets};
-use crate::ids::PartitionIndex;
-use crate::inspect::Command;
+use crate::query::groups::member_names;
+use crate::scene::Scene;
+use crate::{format, widgets};
 
 /// Asks before a group is deleted with its offsets.
 pub fn delete(ui: &mut Ui, scene: &mut Scene<'_>, name: &str) {

@@ -23,6 +23,7 @@ mod word;
 mod writing;
 
 use egui::{Align2, Context, CornerRadius, Frame, Id, Label, Margin, Modal, RichText, Ui, vec2};
+use klar_inspect::Failure;
 
 use super::forms::sent::Sent;
 use super::scene::Scene;
@@ -31,7 +32,6 @@ use super::state::notices::Say;
 use super::theme::{self, Theme, radius, size, space};
 use super::views::View;
 use super::widgets;
-use crate::inspect::Failure;
 
 /// Partitions one topic can be given from the window.
 const MAX_PARTITIONS: i32 = 10_000;

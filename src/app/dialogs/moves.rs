@@ -1,19 +1,19 @@
 //! The dialogs that move a partition's replicas or its leader. For replicas they show what is copied and what is at risk.
 
 use egui::{Label, RichText, Role, Ui, WidgetInfo};
+use klar_base::ids::{BrokerId, PartitionIndex};
+use klar_inspect::{BrokerSnapshot, ClusterSnapshot, PartitionSnapshot};
 
 use super::{failure, is_waiting};
-use crate::app::actions::faults::perform;
-use crate::app::actions::moves::begin;
-use crate::app::query::faults;
-use crate::app::query::moves::{self, Preview, Progress};
-use crate::app::query::replicas::ReplicaRole;
-use crate::app::query::reported;
-use crate::app::scene::Scene;
-use crate::app::theme::{self, Theme, size, space};
-use crate::app::widgets;
-use crate::ids::{BrokerId, PartitionIndex};
-use crate::inspect::{BrokerSnapshot, ClusterSnapshot, PartitionSnapshot};
+use crate::actions::faults::perform;
+use crate::actions::moves::begin;
+use crate::query::faults;
+use crate::query::moves::{self, Preview, Progress};
+use crate::query::replicas::ReplicaRole;
+use crate::query::reported;
+use crate::scene::Scene;
+use crate::theme::{self, Theme, size, space};
+use crate::widgets;
 
 /// More brokers scroll.
 const BROKERS_SHOWN: usize = 10;

@@ -1,19 +1,19 @@
 //! The command palette: views, topics, groups, transactions, brokers, every action that exists now and Kafka's terms, found by typing.
 
 use egui::{Key, Modifiers, ScrollArea, TextEdit, Ui, vec2};
+use klar_base::ids::BrokerId;
 
-use crate::app::actions::start::takes_scenes;
-use crate::app::actions::{self, Action, VIEW_KEYS};
-use crate::app::query::faults::Offer;
-use crate::app::query::keys::RecordKey;
-use crate::app::query::words::{self, Word};
-use crate::app::scene::Scene;
-use crate::app::state::lessons::ALL;
-use crate::app::state::{Dialog, Selection, ViewKey};
-use crate::app::theme::{size, space};
-use crate::app::views::View;
-use crate::app::widgets;
-use crate::ids::BrokerId;
+use crate::actions::start::takes_scenes;
+use crate::actions::{self, Action, VIEW_KEYS};
+use crate::query::faults::Offer;
+use crate::query::keys::RecordKey;
+use crate::query::words::{self, Word};
+use crate::scene::Scene;
+use crate::state::lessons::ALL;
+use crate::state::{Dialog, Selection, ViewKey};
+use crate::theme::{size, space};
+use crate::views::View;
+use crate::widgets;
 
 /// Entries listed at most.
 const LISTED: usize = 50;
@@ -148,7 +148,7 @@ impl Palette {
                 ui,
                 &format!(
                     "and {} more: type to narrow",
-                    crate::app::format::count(more as u64)
+                    crate::format::count(more as u64)
                 ),
             );
         }

@@ -1,11 +1,11 @@
 //! The dialog that confirms pulling the plug, and says what an ack guarantees in that case.
 
 use egui::Ui;
+use klar_inspect::{Command, Durability};
 
 use super::confirm;
-use crate::app::scene::Scene;
-use crate::app::widgets;
-use crate::inspect::{Command, Durability};
+use crate::scene::Scene;
+use crate::widgets;
 
 pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>) {
     widgets::title(ui, "Pull the plug");

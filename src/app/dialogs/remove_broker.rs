@@ -1,13 +1,13 @@
 //! The dialog that asks before a broker leaves the cluster: what blocks the removal, and what would be lost.
 
 use egui::Ui;
+use klar_base::ids::BrokerId;
+use klar_inspect::{BrokerState, ClusterSnapshot, Command, PartitionSnapshot};
 
 use super::confirm;
-use crate::app::query::replicas::is_up;
-use crate::app::scene::Scene;
-use crate::app::{format, widgets};
-use crate::ids::BrokerId;
-use crate::inspect::{BrokerState, ClusterSnapshot, Command, PartitionSnapshot};
+use crate::query::replicas::is_up;
+use crate::scene::Scene;
+use crate::{format, widgets};
 
 /// Partitions named one by one.
 const NAMED: usize = 4;
@@ -25,7 +25,7 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, broker: BrokerId) {
             scene.send(Command::StopBroker { broker });
         }),
         Before::Gone | Before::Votes | Before::Move { .. } => {
-            ui.add_space(crate::app::theme::space::S);
+            ui.add_space(crate::theme::space::S);
             if widgets::button(ui, "Close").clicked() {
                 scene.state.dialog = None;
             }
@@ -124,8 +124,9 @@ fn lost(only_here: &[String]) -> String {
 mod tests {
     use std::sync::Arc;
 
+    use klar_inspect::{BrokerSnapshot, ReplicaSnapshot, TopicSnapshot};
+
     use super::*;
-    use crate::inspect::{BrokerSnapshot, ReplicaSnapshot, TopicSnapshot};
 
     /// Broker 4 of four, with replicas of `t-0` on these brokers.
     fn picture(state: BrokerState, replicas: &[i32]) -> ClusterSnapshot {

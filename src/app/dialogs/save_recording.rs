@@ -1,15 +1,15 @@
 //! The dialog that writes the last minutes to a file that another klar opens.
 
 use egui::Ui;
+use klar_base::ids::Time;
 
 use super::file_field::{FileField, Purpose, named_by};
 use super::writing::Writing;
-use crate::app::desktop::export::{Export, Target};
-use crate::app::scene::Scene;
-use crate::app::state::Dialog;
-use crate::app::theme::space;
-use crate::app::{format, widgets};
-use crate::ids::Time;
+use crate::desktop::export::{Export, Target};
+use crate::scene::Scene;
+use crate::state::Dialog;
+use crate::theme::space;
+use crate::{format, widgets};
 
 /// Where to, and what came of it.
 #[derive(Default)]

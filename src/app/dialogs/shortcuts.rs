@@ -2,11 +2,11 @@
 
 use egui::{ScrollArea, Ui};
 
-use crate::app::actions::{self, VIEW_KEYS};
-use crate::app::scene::Scene;
-use crate::app::theme::{self, space};
-use crate::app::views::View;
-use crate::app::widgets;
+use crate::actions::{self, VIEW_KEYS};
+use crate::scene::Scene;
+use crate::theme::{self, space};
+use crate::views::View;
+use crate::widgets;
 
 pub fn draw(ui: &mut Ui, views: &[Box<dyn View>], scene: &mut Scene<'_>) {
     widgets::title(ui, "Shortcuts");

@@ -1,13 +1,13 @@
 //! The dialogs that apply a start file and write one.
 
 use egui::Ui;
+use klar_inspect::{Command, StartFrom};
 
 use super::file_field::{FileField, Purpose, home};
 use super::{failure, is_waiting};
-use crate::app::scene::Scene;
-use crate::app::theme::space;
-use crate::app::widgets;
-use crate::inspect::{Command, StartFrom};
+use crate::scene::Scene;
+use crate::theme::space;
+use crate::widgets;
 
 /// What is proposed before anything was chosen.
 const PROPOSAL: &str = "cluster.toml";

@@ -1,15 +1,15 @@
 //! The dialogs that change a topic: its settings, more partitions, and emptying it.
 
 use egui::{DragValue, Label, RichText, ScrollArea, Ui};
+use klar_inspect::{Command, ConfigValue, Fact, TopicSnapshot};
 
 use super::{MAX_PARTITIONS, confirm, failure, is_waiting};
-use crate::app::forms::topic_settings::TopicSettingsForm;
-use crate::app::query::cleaning::{least_dirty, percent};
-use crate::app::query::reported;
-use crate::app::scene::Scene;
-use crate::app::theme::{self, Theme, size, space};
-use crate::app::{format, widgets};
-use crate::inspect::{Command, ConfigValue, Fact, TopicSnapshot};
+use crate::forms::topic_settings::TopicSettingsForm;
+use crate::query::cleaning::{least_dirty, percent};
+use crate::query::reported;
+use crate::scene::Scene;
+use crate::theme::{self, Theme, size, space};
+use crate::{format, widgets};
 
 /// What is typed in these dialogs.
 #[derive(Default)]

@@ -1,13 +1,13 @@
 //! The dialogs that confirm aborting a transaction: `read_committed` consumers will never see its records.
 
 use egui::Ui;
+use klar_base::ids::ProducerId;
+use klar_inspect::Command;
 
 use super::confirm;
-use crate::app::query::transactions::Open;
-use crate::app::scene::Scene;
-use crate::app::widgets;
-use crate::ids::ProducerId;
-use crate::inspect::Command;
+use crate::query::transactions::Open;
+use crate::scene::Scene;
+use crate::widgets;
 
 /// Asks before the transaction of a transactional id is aborted.
 pub fn abort(ui: &mut Ui, scene: &mut Scene<'_>, id: &str) {

@@ -1,12 +1,12 @@
 //! Asks for how long klar may change a remote cluster.
 
 use egui::Ui;
+use klar_inspect::{Command, MAX_UNLOCKED_MIN};
 
 use super::failure;
-use crate::app::scene::Scene;
-use crate::app::theme::{self, Theme, space};
-use crate::app::widgets;
-use crate::inspect::{Command, MAX_UNLOCKED_MIN};
+use crate::scene::Scene;
+use crate::theme::{self, Theme, space};
+use crate::widgets;
 
 const MINUTES: [u32; 3] = [5, 15, MAX_UNLOCKED_MIN];
 

@@ -2,9 +2,9 @@
 
 use egui::Ui;
 
-use crate::app::query::words;
-use crate::app::scene::Scene;
-use crate::app::widgets;
+use crate::query::words;
+use crate::scene::Scene;
+use crate::widgets;
 
 pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, term: &str) {
     if let Some(word) = words::named(term) {

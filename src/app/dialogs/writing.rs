@@ -1,12 +1,12 @@
 //! Writes a file for a dialog and keeps the result.
 
 use egui::Ui;
+use klar_inspect::Failure;
 
 use super::show_failure;
-use crate::app::desktop::export::Export;
-use crate::app::scene::Scene;
-use crate::app::state::Dialog;
-use crate::inspect::Failure;
+use crate::desktop::export::Export;
+use crate::scene::Scene;
+use crate::state::Dialog;
 
 /// What is being written, or why it was not.
 #[derive(Default)]

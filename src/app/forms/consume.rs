@@ -1,14 +1,15 @@
 //! The form of the consume panel: a member of a group, or a reader of partitions.
 
-use super::number::number;
-use crate::app::query::consumers::start;
-use crate::app::query::time::parse_time;
-use crate::ids::{Offset, PartitionIndex, Time};
-use crate::inspect::{
+use klar_base::ids::{Offset, PartitionIndex, Time};
+use klar_inspect::{
     AutoOffsetReset, CONSUMERS_RUNNING, ClassicAssignor, ClusterSnapshot, Command, CommitWhen,
     ConsumerPlan, ConsumerReads, GroupSnapshot, GroupType, Isolation, MAX_CONSUMER_RATE,
     MAX_POLL_RECORDS, MemberPlan, MemberProtocol, ReadFrom, Subscribed,
 };
+
+use super::number::number;
+use crate::query::consumers::start;
+use crate::query::time::parse_time;
 
 /// What the panel shows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::number::number;
-use super::records::NO_TIME;
-use crate::app::query::time::parse_time;
-use crate::inspect::{
+use klar_inspect::{
     CopyGroups, CopyPlan, CopySlice, CopyTopic, FieldChange, FieldRule, MAX_LAST_RECORDS,
 };
+
+use super::number::number;
+use super::records::NO_TIME;
+use crate::query::time::parse_time;
 
 /// Rules in one form.
 pub const MAX_RULES: usize = 32;

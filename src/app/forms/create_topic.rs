@@ -1,6 +1,6 @@
 //! The form that creates a topic.
 
-use crate::inspect::{ClusterSnapshot, Command};
+use klar_inspect::{ClusterSnapshot, Command};
 
 /// Replicas a new topic gets where there are enough brokers.
 const REPLICATION: i16 = 3;
@@ -108,9 +108,10 @@ pub fn survives(replication: i16, brokers: i16) -> String {
 mod tests {
     use std::sync::Arc;
 
+    use klar_base::ids::BrokerId;
+    use klar_inspect::{BrokerSnapshot, TopicSnapshot};
+
     use super::*;
-    use crate::ids::BrokerId;
-    use crate::inspect::{BrokerSnapshot, TopicSnapshot};
 
     fn picture(brokers: i32) -> ClusterSnapshot {
         let orders = TopicSnapshot {

@@ -2,11 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_formats::RecordWriter;
+use klar_inspect::{BrowseFrom, BrowseQuery, ExportEnd, ExportPlan, FileFormat, TopicSnapshot};
+
 use super::records::{NO_OFFSET, NO_TIME, parse_offset};
-use crate::app::query::time::parse_time;
-use crate::formats::RecordWriter;
-use crate::ids::{Offset, PartitionIndex};
-use crate::inspect::{BrowseFrom, BrowseQuery, ExportEnd, ExportPlan, FileFormat, TopicSnapshot};
+use crate::query::time::parse_time;
 
 /// What a file of records can be, with the ending of its name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -115,7 +116,7 @@ impl ExportForm {
             },
             BrowseFrom::TimeMs(ms) => End {
                 kind: EndKind::Time,
-                time: crate::app::format::date_time(ms),
+                time: crate::format::date_time(ms),
                 ..End::default()
             },
         };
@@ -183,8 +184,9 @@ pub fn most(topic: &TopicSnapshot, plan: &ExportPlan) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
+    use klar_inspect::PartitionSnapshot;
+
     use super::*;
-    use crate::inspect::PartitionSnapshot;
 
     #[test]
     fn a_files_name_says_what_it_becomes() {

@@ -2,12 +2,13 @@
 
 use std::path::PathBuf;
 
-use super::create_topic::CreateTopicForm;
-use crate::formats::{ALONE, BASE64};
-use crate::inspect::{
+use klar_formats::{ALONE, BASE64};
+use klar_inspect::{
     ClusterSnapshot, Column, ColumnUse, Command, DateOrder, FileFormat, FileReading, ImportPlan,
     ProducerSettings,
 };
+
+use super::create_topic::CreateTopicForm;
 
 /// What is chosen. klar finds out from the file what is not.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -279,7 +280,7 @@ mod tests {
     #[test]
     fn a_new_topic_is_created_and_an_internal_one_refused() {
         let topic = |name: &str, internal| {
-            std::sync::Arc::new(crate::inspect::TopicSnapshot {
+            std::sync::Arc::new(klar_inspect::TopicSnapshot {
                 name: name.into(),
                 internal,
                 ..Default::default()
@@ -311,7 +312,7 @@ mod tests {
     fn records_that_retention_would_delete_are_kept_where_that_is_wanted() {
         let week_ms = WEEK_MS;
         let picture = ClusterSnapshot {
-            topics: vec![std::sync::Arc::new(crate::inspect::TopicSnapshot {
+            topics: vec![std::sync::Arc::new(klar_inspect::TopicSnapshot {
                 name: "orders".into(),
                 ..Default::default()
             })],

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use super::transactions::TransactionsForm;
-use crate::ids::PartitionIndex;
-use crate::inspect::{
+use klar_base::ids::PartitionIndex;
+use klar_inspect::{
     Acks, Command, Compression, DETAIL_BYTES, MAX_PRODUCER_RATE, PartitionBy, ProduceOne,
     ProducerPlan, ProducerSettings,
 };
+
+use super::transactions::TransactionsForm;
 
 /// Bytes of a key or value that can be typed; more is held beside the field and sent unchanged, because
 /// a text field lays all of its text out anew with every key.

@@ -1,11 +1,11 @@
 //! The search of the Records tab: what is typed and chosen, the query it becomes, and the query's progress.
 
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_inspect::{Browse, BrowseFrom, BrowseQuery, BrowseState};
 use serde::{Deserialize, Serialize};
 
-use crate::app::format;
-use crate::app::query::time::parse_time;
-use crate::ids::{Offset, PartitionIndex};
-use crate::inspect::{Browse, BrowseFrom, BrowseQuery, BrowseState};
+use crate::format;
+use crate::query::time::parse_time;
 
 /// Matches one request brings before it stops and offers to continue.
 pub const ROWS_AT_A_TIME: usize = 500;

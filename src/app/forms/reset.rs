@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use klar_base::ids::{Offset, Time};
+use klar_inspect::{ClusterSnapshot, Command, GroupSnapshot, Place, ResetRow, ResetTo};
+
 use super::sent::Sent;
-use crate::app::query::groups::partitions;
-use crate::app::query::time::parse_time;
-use crate::app::query::undo::{Moved, RESET_MS, Undo};
-use crate::ids::{Offset, Time};
-use crate::inspect::{ClusterSnapshot, Command, GroupSnapshot, Place, ResetRow, ResetTo};
+use crate::query::groups::partitions;
+use crate::query::time::parse_time;
+use crate::query::undo::{Moved, RESET_MS, Undo};
 
 /// Where offsets are to be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -163,7 +164,7 @@ pub fn take_back(group: &str, rows: &[ResetRow]) -> Command {
 }
 
 fn committed(group: &GroupSnapshot) -> BTreeMap<Place, Offset> {
-    let place = |offset: &crate::inspect::GroupOffset| {
+    let place = |offset: &klar_inspect::GroupOffset| {
         ((offset.topic.clone(), offset.partition), offset.committed)
     };
     group.offsets.iter().map(place).collect()

@@ -2,7 +2,7 @@
 //!
 //! Pictures carry only the newest outcomes, so an outcome is kept here once it was seen.
 
-use crate::inspect::{ClusterSnapshot, CommandId, Done, Failure, OUTCOMES_KEPT};
+use klar_inspect::{ClusterSnapshot, CommandId, Done, Failure, OUTCOMES_KEPT};
 
 /// A command and, once a picture had it, how it ended.
 #[derive(Debug, Clone, PartialEq)]

@@ -73,7 +73,7 @@ mod tests {
             let keys = keys(template.key);
             let reached: BTreeSet<i32> = keys
                 .iter()
-                .map(|key| crate::ids::partition_for_key(key.as_bytes(), 3).0)
+                .map(|key| klar_base::ids::partition_for_key(key.as_bytes(), 3).0)
                 .collect();
             assert!(keys.is_empty() || reached.len() == 3, "{}", template.name);
         }

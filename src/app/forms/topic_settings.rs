@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::inspect::{ConfigValue, TopicSnapshot};
+use klar_inspect::{ConfigValue, TopicSnapshot};
 
 /// The settings that were changed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -1,7 +1,8 @@
 //! The transaction fields of the produce form: the transactional id, how long each transaction lasts and how it ends.
 
+use klar_inspect::{ProducerPlan, TransactionalPlan};
+
 use super::number::number;
-use crate::inspect::{ProducerPlan, TransactionalPlan};
 
 /// Milliseconds a transaction may last before it commits or aborts: a day.
 const LASTS_MOST_MS: u64 = 86_400_000;

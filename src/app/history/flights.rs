@@ -7,9 +7,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::app::query::replicas::peer_of;
-use crate::ids::{BrokerId, ConnectionId, Time};
-use crate::inspect::ClusterSnapshot;
+use klar_base::ids::{BrokerId, ConnectionId, Time};
+use klar_inspect::ClusterSnapshot;
+
+use crate::query::replicas::peer_of;
 
 /// How long a flight takes, microseconds.
 pub const FLIGHT_US: u64 = 600_000;
@@ -129,8 +130,9 @@ impl Flights {
 
 #[cfg(test)]
 mod tests {
+    use klar_inspect::{ConnectionSnapshot, Polls};
+
     use super::*;
-    use crate::inspect::{ConnectionSnapshot, Polls};
 
     fn ms(ms: i64) -> Time {
         Time::from_ms(ms)
@@ -150,7 +152,7 @@ mod tests {
                 errors: 0,
                 last_api: last_api.into(),
                 own: false,
-                contact: crate::inspect::Contact::default(),
+                contact: klar_inspect::Contact::default(),
             }],
             ..ClusterSnapshot::default()
         })

@@ -6,10 +6,11 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
-use crate::app::query::groups::{Reads, each_committed};
-use crate::app::query::reported;
-use crate::ids::{PartitionIndex, Time};
-use crate::inspect::{ClusterSnapshot, EventKind, GroupSnapshot};
+use klar_base::ids::{PartitionIndex, Time};
+use klar_inspect::{ClusterSnapshot, EventKind, GroupSnapshot};
+
+use crate::query::groups::{Reads, each_committed};
+use crate::query::reported;
 
 /// Microseconds between two samples of a group.
 const SAMPLE_EVERY_US: u64 = 1_000_000;

@@ -5,8 +5,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use crate::ids::Time;
-use crate::inspect::{SIGHT_ROWS, TopicSnapshot};
+use klar_base::ids::Time;
+use klar_inspect::{SIGHT_ROWS, TopicSnapshot};
 
 /// A rate is the mean over about this time.
 const OVER_US: u64 = 10_000_000;

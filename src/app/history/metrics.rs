@@ -3,12 +3,13 @@
 //! Partitions and brokers are counted in pictures, everything that happens is counted in events, both without internal
 //! topics. What happened since the fault is compared with an equally long time before it.
 
+use klar_base::ids::Time;
+use klar_inspect::failover::{Failover, Stage};
+use klar_inspect::{ClusterSnapshot, EVENTS_KEPT, Event, EventKind};
+
 use super::{Health, History};
-use crate::app::format;
-use crate::app::query::internal;
-use crate::ids::Time;
-use crate::inspect::failover::{Failover, Stage};
-use crate::inspect::{ClusterSnapshot, EVENTS_KEPT, Event, EventKind};
+use crate::format;
+use crate::query::internal;
 
 /// A fault counts as the last one for this long, microseconds.
 const FAULT_COUNTS_US: u64 = 10 * 60 * 1_000_000;

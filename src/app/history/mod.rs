@@ -8,14 +8,14 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
 pub use groups::{GroupHistory, Owned, Rebalance, Sample, Trend};
-
-use crate::app::query::census::Census;
-use crate::app::query::reported;
-use crate::ids::{BrokerId, ConnectionId, Time, TopicId};
-use crate::inspect::{
+use klar_base::ids::{BrokerId, ConnectionId, Time, TopicId};
+use klar_inspect::{
     ClusterSnapshot, ConnectionSnapshot, ConsumerSnapshot, ProducerSnapshot, Sight, TopicSnapshot,
     Totals,
 };
+
+use crate::query::census::Census;
+use crate::query::reported;
 
 pub mod flights;
 mod groups;

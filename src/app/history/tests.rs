@@ -1,6 +1,7 @@
+use klar_base::ids::TopicId;
+use klar_inspect::PartitionSnapshot;
+
 use super::*;
-use crate::ids::TopicId;
-use crate::inspect::PartitionSnapshot;
 
 fn picture(records: u64) -> Arc<ClusterSnapshot> {
     let partition = PartitionSnapshot {

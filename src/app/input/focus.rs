@@ -1,9 +1,8 @@
 //! The keyboard focus, where it decides what the arrow keys do.
 
 use egui::{Context, Id, Memory};
-
-use crate::ids::BrokerId;
-use crate::inspect::ClusterSnapshot;
+use klar_base::ids::BrokerId;
+use klar_inspect::ClusterSnapshot;
 
 /// The tiles on a broker's card.
 pub fn tiles(broker: BrokerId) -> Id {

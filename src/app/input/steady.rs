@@ -10,8 +10,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use egui::accesskit::{Action, Role};
 use egui::{Context, Event, FullOutput, Id, LayerId, Plugin, Pos2, RawInput, Ui, UiBuilder, vec2};
-
-use crate::inspect::{ClusterSnapshot, Command, CommandId};
+use klar_inspect::{ClusterSnapshot, Command, CommandId};
 
 /// Seconds after a click in which its place keeps its meaning.
 const HOLD_S: f64 = 1.0;
@@ -247,9 +246,9 @@ fn means_one_more(command: &Command) -> bool {
 #[cfg(test)]
 mod tests {
     use egui::pos2;
+    use klar_inspect::{Failure, Outcome, ProduceOne};
 
     use super::*;
-    use crate::inspect::{Failure, Outcome, ProduceOne};
 
     const KILL: What = What::Named(1);
     const RESTART: What = What::Named(2);

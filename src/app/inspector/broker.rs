@@ -1,18 +1,18 @@
 //! A broker's facts and settings.
 
 use egui::{Color32, Role, Ui, WidgetInfo};
+use klar_base::ids::BrokerId;
+use klar_inspect::failover::Failover;
+use klar_inspect::{BrokerSnapshot, BrokerState, ClusterSnapshot, Durability};
 
 use super::{gone, header, offers, what_just_happened};
-use crate::app::input::steady;
-use crate::app::query::internal;
-use crate::app::query::replicas::{held_by, state_word};
-use crate::app::scene::Scene;
-use crate::app::state::ViewKey;
-use crate::app::theme::{Theme, space};
-use crate::app::{format, widgets};
-use crate::ids::BrokerId;
-use crate::inspect::failover::Failover;
-use crate::inspect::{BrokerSnapshot, BrokerState, ClusterSnapshot, Durability};
+use crate::input::steady;
+use crate::query::internal;
+use crate::query::replicas::{held_by, state_word};
+use crate::scene::Scene;
+use crate::state::ViewKey;
+use crate::theme::{Theme, space};
+use crate::{format, widgets};
 
 pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, id: BrokerId) {
     let name = format!("Broker {id}");

@@ -1,11 +1,11 @@
 //! A client connection as its broker sees it.
 
 use egui::Ui;
+use klar_base::ids::{BrokerId, ConnectionId};
 
 use super::{gone, header};
-use crate::app::scene::Scene;
-use crate::app::{format, widgets};
-use crate::ids::{BrokerId, ConnectionId};
+use crate::scene::Scene;
+use crate::{format, widgets};
 
 pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, broker: BrokerId, id: ConnectionId) {
     let mut connections = scene.picture.connections.iter();

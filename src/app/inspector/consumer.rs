@@ -1,13 +1,13 @@
 //! One of klar's own consumers.
 
 use egui::Ui;
+use klar_inspect::{CommitWhen, ConsumerReads, ConsumerSnapshot};
 
 use super::{gone, header};
-use crate::app::panels::consume_running::{records, why_nothing};
-use crate::app::query::consumers::{lag, owns, state_word};
-use crate::app::scene::Scene;
-use crate::app::{format, widgets};
-use crate::inspect::{CommitWhen, ConsumerReads, ConsumerSnapshot};
+use crate::panels::consume_running::{records, why_nothing};
+use crate::query::consumers::{lag, owns, state_word};
+use crate::scene::Scene;
+use crate::{format, widgets};
 
 /// Partitions listed one by one.
 const PARTITIONS: usize = 8;
@@ -68,7 +68,7 @@ fn partitions(facts: &mut widgets::Facts<'_>, consumer: &ConsumerSnapshot) {
         facts.mono("Owns", &owns(consumer));
         return;
     }
-    let offset = |offset: Option<crate::ids::Offset>| {
+    let offset = |offset: Option<klar_base::ids::Offset>| {
         offset.map_or("–".to_owned(), |offset| format::signed(offset.0))
     };
     for shown in &consumer.partitions {

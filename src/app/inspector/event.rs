@@ -3,11 +3,11 @@
 use egui::Ui;
 
 use super::{gone, header};
-use crate::app::actions::past::{can_watch_again, watch_again};
-use crate::app::scene::Scene;
-use crate::app::state::Selection;
-use crate::app::theme::space;
-use crate::app::{format, widgets};
+use crate::actions::past::{can_watch_again, watch_again};
+use crate::scene::Scene;
+use crate::state::Selection;
+use crate::theme::space;
+use crate::{format, widgets};
 
 pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, number: u64) {
     // The timeline names events also of the time after a moment that is looked at.

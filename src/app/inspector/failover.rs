@@ -2,12 +2,12 @@
 //! that decides its duration.
 
 use egui::{CornerRadius, Role, Sense, Ui, WidgetInfo, pos2, vec2};
+use klar_inspect::failover::{Failover, FailoverStep, Stage};
 
-use crate::app::scene::Scene;
-use crate::app::state::Selection;
-use crate::app::theme::{self, Theme, radius, space};
-use crate::app::{format, widgets};
-use crate::inspect::failover::{Failover, FailoverStep, Stage};
+use crate::scene::Scene;
+use crate::state::Selection;
+use crate::theme::{self, Theme, radius, space};
+use crate::{format, widgets};
 
 /// A step that came sooner after another came with it, microseconds.
 const AT_ONCE_US: u64 = 100;

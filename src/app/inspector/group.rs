@@ -3,17 +3,15 @@
 use std::sync::Arc;
 
 use egui::Ui;
+use klar_inspect::{ClusterSnapshot, ConsumerSnapshot, ConsumerState, GroupMember, GroupSnapshot};
 
 use super::{gone, header, what_just_happened};
-use crate::app::panels::consume_running::state_badge;
-use crate::app::query::consumers::numbers;
-use crate::app::query::groups::{self, host, kind_word, lag_total, member_names, state_words};
-use crate::app::scene::Scene;
-use crate::app::state::Selection;
-use crate::app::{format, widgets};
-use crate::inspect::{
-    ClusterSnapshot, ConsumerSnapshot, ConsumerState, GroupMember, GroupSnapshot,
-};
+use crate::panels::consume_running::state_badge;
+use crate::query::consumers::numbers;
+use crate::query::groups::{self, host, kind_word, lag_total, member_names, state_words};
+use crate::scene::Scene;
+use crate::state::Selection;
+use crate::{format, widgets};
 
 /// Offsets listed that wait for a transaction.
 const PENDING_LISTED: usize = 4;
@@ -137,7 +135,7 @@ pub fn member(ui: &mut Ui, scene: &mut Scene<'_>, group: &str, id: &str) {
     } else {
         "It has to be heard within its session timeout, and to join again within its rebalance timeout."
     };
-    ui.add_space(crate::app::theme::space::S);
+    ui.add_space(crate::theme::space::S);
     widgets::paragraph(ui, sentence);
 }
 
@@ -162,7 +160,7 @@ fn own_state(ui: &mut Ui, scene: &mut Scene<'_>, own: &ConsumerSnapshot) {
 
 /// `orders 0, 1; clicks 4`.
 fn owns(member: &GroupMember) -> String {
-    let topic = |assigned: &crate::inspect::TopicPartitions| {
+    let topic = |assigned: &klar_inspect::TopicPartitions| {
         let partitions = assigned.partitions.iter().map(ToString::to_string);
         let partitions: Vec<String> = partitions.collect();
         format!("{} {}", assigned.topic, partitions.join(", "))

@@ -1,14 +1,14 @@
 //! The link between two brokers: what it lets through each way, and what waits on it.
 
 use egui::Ui;
+use klar_base::ids::BrokerId;
+use klar_inspect::EventSubject;
 
 use super::{header, offers, what_just_happened};
-use crate::app::query::links::{Link, Way, flows};
-use crate::app::scene::Scene;
-use crate::app::theme::Theme;
-use crate::app::{format, widgets};
-use crate::ids::BrokerId;
-use crate::inspect::EventSubject;
+use crate::query::links::{Link, Way, flows};
+use crate::scene::Scene;
+use crate::theme::Theme;
+use crate::{format, widgets};
 
 pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, a: BrokerId, b: BrokerId) {
     scene.focus.counters = true;

@@ -19,6 +19,8 @@ mod words;
 use std::sync::Arc;
 
 use egui::{Role, ScrollArea, Ui, WidgetInfo};
+use klar_inspect::failover::Failover;
+use klar_inspect::{ClusterSnapshot, Event, EventKind};
 
 use super::format;
 use super::panels::consume_running;
@@ -27,11 +29,9 @@ use super::scene::Scene;
 use super::state::{Selection, ViewKey};
 use super::theme::space;
 use super::widgets::{self, gone, header};
-use crate::app::actions::consumers::selected;
-use crate::app::actions::faults::{on_selection, perform};
-use crate::app::query::reported;
-use crate::inspect::failover::Failover;
-use crate::inspect::{ClusterSnapshot, Event, EventKind};
+use crate::actions::consumers::selected;
+use crate::actions::faults::{on_selection, perform};
+use crate::query::reported;
 
 /// Events listed under "What just happened".
 const EVENTS_LISTED: usize = 8;
@@ -229,8 +229,9 @@ fn together<'a>(events: impl Iterator<Item = &'a Event>) -> Vec<(&'a Event, u64)
 
 #[cfg(test)]
 mod tests {
+    use klar_base::ids::{BrokerId, LeaderEpoch, PartitionIndex, Time};
+
     use super::*;
-    use crate::ids::{BrokerId, LeaderEpoch, PartitionIndex, Time};
 
     fn event(number: u64, ms: i64, kind: EventKind) -> Event {
         let time = Time::from_ms(ms);

@@ -1,22 +1,22 @@
 //! A partition's facts, as its leader reports them.
 
 use egui::{Role, Ui, WidgetInfo};
+use klar_base::ids::{BrokerId, Offset, PartitionIndex};
+use klar_inspect::failover::Failover;
+use klar_inspect::{EventKind, PartitionSnapshot, ReplicaSnapshot};
 
 use super::{gone, header, what_just_happened};
-use crate::app::actions::faults::perform;
-use crate::app::actions::moves::{open_move_leader, open_reassign};
-use crate::app::query::cleaning::{dirty_share, percent};
-use crate::app::query::moves;
-use crate::app::query::replicas::{ReplicaRole, behind, factor, is_thin, refusal};
-use crate::app::query::reported::{self, number, or_unknown};
-use crate::app::scene::Scene;
-use crate::app::state::Selection;
-use crate::app::theme::Theme;
-use crate::app::widgets::{Cell, Column};
-use crate::app::{format, widgets};
-use crate::ids::{BrokerId, Offset, PartitionIndex};
-use crate::inspect::failover::Failover;
-use crate::inspect::{EventKind, PartitionSnapshot, ReplicaSnapshot};
+use crate::actions::faults::perform;
+use crate::actions::moves::{open_move_leader, open_reassign};
+use crate::query::cleaning::{dirty_share, percent};
+use crate::query::moves;
+use crate::query::replicas::{ReplicaRole, behind, factor, is_thin, refusal};
+use crate::query::reported::{self, number, or_unknown};
+use crate::scene::Scene;
+use crate::state::Selection;
+use crate::theme::Theme;
+use crate::widgets::{Cell, Column};
+use crate::{format, widgets};
 
 const COLUMNS: &[Column] = &[
     Column::fixed("broker", 36.0),

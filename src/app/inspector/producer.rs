@@ -1,13 +1,13 @@
 //! One of klar's own producers.
 
 use egui::Ui;
+use klar_inspect::Command;
 
 use super::{gone, header};
-use crate::app::panels::open_transaction;
-use crate::app::scene::Scene;
-use crate::app::theme::Theme;
-use crate::app::{format, widgets};
-use crate::inspect::Command;
+use crate::panels::open_transaction;
+use crate::scene::Scene;
+use crate::theme::Theme;
+use crate::{format, widgets};
 
 pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, id: u64) {
     let picture = scene.picture.clone();

@@ -5,19 +5,19 @@
 use std::sync::Arc;
 
 use egui::{CornerRadius, Frame, Id, Margin, RichText, ScrollArea, Ui};
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_inspect::{CellKind, ProduceOne, RecordAnswer, RecordDetail, RecordFocus};
 
 use super::header;
-use crate::app::query::keys::key_of;
-use crate::app::query::record_json::{json_sheet, looks_like_json};
-use crate::app::query::record_text::{
+use crate::query::keys::key_of;
+use crate::query::record_json::{json_sheet, looks_like_json};
+use crate::query::record_text::{
     PART_BYTES, Sheet, Tone, hex_bytes_a_row, hex_row, hex_rows, preview, text_sheet,
 };
-use crate::app::scene::Scene;
-use crate::app::state::BodyForm;
-use crate::app::theme::{self, Theme, radius, size, space};
-use crate::app::{format, widgets};
-use crate::ids::{Offset, PartitionIndex};
-use crate::inspect::{CellKind, ProduceOne, RecordAnswer, RecordDetail, RecordFocus};
+use crate::scene::Scene;
+use crate::state::BodyForm;
+use crate::theme::{self, Theme, radius, size, space};
+use crate::{format, widgets};
 
 /// Characters of a key or header shown among the facts.
 const FACT_CHARS: usize = 400;
@@ -508,9 +508,10 @@ fn short_file(name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use klar_base::ids::{LeaderEpoch, ProducerEpoch, ProducerId};
+    use klar_inspect::BatchDetail;
+
     use super::*;
-    use crate::ids::{LeaderEpoch, ProducerEpoch, ProducerId};
-    use crate::inspect::BatchDetail;
 
     fn record() -> RecordDetail {
         RecordDetail {

@@ -3,19 +3,19 @@
 use std::sync::Arc;
 
 use egui::{Color32, Label, RichText, Ui};
-
-use crate::app::format;
-use crate::app::query::groups::{kind_word, receives_total, state_words};
-use crate::app::query::replicas::{ReplicaRole, is_up};
-use crate::app::query::reported::{self, number, or_dash, or_unknown};
-use crate::app::scene::Scene;
-use crate::app::state::Selection;
-use crate::app::theme::Theme;
-use crate::app::widgets::{self, Cell, Column, Facts};
-use crate::ids::TopicId;
-use crate::inspect::{
+use klar_base::ids::TopicId;
+use klar_inspect::{
     BrokerSnapshot, ClusterSnapshot, GroupSnapshot, PartitionSnapshot, TopicSnapshot, one_line,
 };
+
+use crate::format;
+use crate::query::groups::{kind_word, receives_total, state_words};
+use crate::query::replicas::{ReplicaRole, is_up};
+use crate::query::reported::{self, number, or_dash, or_unknown};
+use crate::scene::Scene;
+use crate::state::Selection;
+use crate::theme::Theme;
+use crate::widgets::{self, Cell, Column, Facts};
 
 const REPLICAS: &[Column] = &[
     Column::fixed("broker", 48.0),

@@ -1,11 +1,11 @@
 //! A segment of a partition's log: its files and what they hold.
 
 use egui::Ui;
+use klar_base::ids::{Offset, PartitionIndex};
 
 use super::{gone, header};
-use crate::app::scene::Scene;
-use crate::app::{format, widgets};
-use crate::ids::{Offset, PartitionIndex};
+use crate::scene::Scene;
+use crate::{format, widgets};
 
 pub fn draw(
     ui: &mut Ui,

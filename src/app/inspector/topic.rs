@@ -3,8 +3,8 @@
 use egui::Ui;
 
 use super::{gone, header, what_just_happened};
-use crate::app::scene::Scene;
-use crate::app::{format, widgets};
+use crate::scene::Scene;
+use crate::{format, widgets};
 
 pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, name: &str) {
     let Some(topic) = scene.topic(name) else {

@@ -1,19 +1,17 @@
 //! A transaction: its age and timeout, what it wrote and will commit, and who waits for it.
 
 use egui::{CornerRadius, Rect, Role, Sense, Ui, WidgetInfo, vec2};
+use klar_base::ids::ProducerId;
+use klar_inspect::{ClusterSnapshot, TransactionSnapshot, TransactionState};
 
 use super::{gone, header, what_just_happened};
-use crate::app::actions::transactions::{
-    ask_to_abort, can_abort, is_abortable, open_records, place,
-};
-use crate::app::query::groups::software;
-use crate::app::query::transactions::{Open, Trouble, state_word, who_waits, will_commit, written};
-use crate::app::scene::Scene;
-use crate::app::state::Selection;
-use crate::app::theme::{Theme, group, radius, space};
-use crate::app::{format, widgets};
-use crate::ids::ProducerId;
-use crate::inspect::{ClusterSnapshot, TransactionSnapshot, TransactionState};
+use crate::actions::transactions::{ask_to_abort, can_abort, is_abortable, open_records, place};
+use crate::query::groups::software;
+use crate::query::transactions::{Open, Trouble, state_word, who_waits, will_commit, written};
+use crate::scene::Scene;
+use crate::state::Selection;
+use crate::theme::{Theme, group, radius, space};
+use crate::{format, widgets};
 
 /// Partitions listed that it wrote to.
 const PLACES: usize = 12;

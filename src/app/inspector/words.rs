@@ -3,9 +3,9 @@
 use egui::Ui;
 
 use super::header;
-use crate::app::query::words;
-use crate::app::scene::Scene;
-use crate::app::widgets;
+use crate::query::words;
+use crate::scene::Scene;
+use crate::widgets;
 
 pub fn draw(ui: &mut Ui, scene: &Scene<'_>) {
     header(ui, "Words", "");

@@ -4,17 +4,17 @@ use egui::{
     Color32, ComboBox, DragValue, Frame, Label, Panel, Response, RichText, Role, ScrollArea, Ui,
     WidgetInfo, vec2,
 };
-
-use super::consume_running;
-use crate::app::forms::consume::{Commit, ConsumeForm, From, Kind, Page};
-use crate::app::forms::sent::Sent;
-use crate::app::query::consumers::isolation_means;
-use crate::app::scene::Scene;
-use crate::app::theme::{self, Theme, size, space};
-use crate::app::{format, widgets};
-use crate::inspect::{
+use klar_inspect::{
     AutoOffsetReset, CONSUMERS_RUNNING, ClassicAssignor, Isolation, MAX_CONSUMER_RATE,
 };
+
+use super::consume_running;
+use crate::forms::consume::{Commit, ConsumeForm, From, Kind, Page};
+use crate::forms::sent::Sent;
+use crate::query::consumers::isolation_means;
+use crate::scene::Scene;
+use crate::theme::{self, Theme, size, space};
+use crate::{format, widgets};
 
 /// Width of the names before the fields, points.
 const LABEL: f32 = 84.0;

@@ -1,17 +1,17 @@
 //! klar's own consumers as the consume panel lists them: each one's state, last records and actions.
 
 use egui::{Align, Layout, Role, Ui, WidgetInfo};
+use klar_inspect::{ConsumedRecord, ConsumerSnapshot, ConsumerState};
 
-use crate::app::actions::consumers::perform;
-use crate::app::actions::help;
-use crate::app::query::consumers::{Act, acts, numbers, owns, place, state_word};
-use crate::app::query::keys::Shade;
-use crate::app::query::nothing::reads_nothing;
-use crate::app::scene::Scene;
-use crate::app::state::Selection;
-use crate::app::theme::{self, Theme, space};
-use crate::app::{format, widgets};
-use crate::inspect::{ConsumedRecord, ConsumerSnapshot, ConsumerState};
+use crate::actions::consumers::perform;
+use crate::actions::help;
+use crate::query::consumers::{Act, acts, numbers, owns, place, state_word};
+use crate::query::keys::Shade;
+use crate::query::nothing::reads_nothing;
+use crate::scene::Scene;
+use crate::state::Selection;
+use crate::theme::{self, Theme, space};
+use crate::{format, widgets};
 
 /// Records shown of each consumer.
 const RECORDS: usize = 2;

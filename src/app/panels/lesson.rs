@@ -7,15 +7,15 @@ use egui::{
     Align, CornerRadius, Frame, Label, Layout, Margin, Rect, RichText, Role, ScrollArea, Sense,
     Stroke, StrokeKind, Ui, WidgetInfo, pos2, vec2,
 };
+use klar_inspect::{Command, Failure};
+use klar_source::lessons::Phase;
 
-use crate::app::actions::lessons::GUESS_KEYS;
-use crate::app::query::lessons::Halt;
-use crate::app::scene::Scene;
-use crate::app::state::lessons::{ALL, Ask, Course, Lessons, Next};
-use crate::app::theme::{self, Theme, radius, size, space};
-use crate::app::widgets::{self, named, named_wrapped};
-use crate::inspect::{Command, Failure};
-use crate::lessons::Phase;
+use crate::actions::lessons::GUESS_KEYS;
+use crate::query::lessons::Halt;
+use crate::scene::Scene;
+use crate::state::lessons::{ALL, Ask, Course, Lessons, Next};
+use crate::theme::{self, Theme, radius, size, space};
+use crate::widgets::{self, named, named_wrapped};
 
 /// Height of the bar that says how far it is.
 const BAR: f32 = 4.0;

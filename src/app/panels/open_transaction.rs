@@ -1,14 +1,14 @@
 //! The transaction of one of klar's own producers: when it began, how earlier ones ended, and the buttons that end it.
 
 use egui::{Role, Ui, WidgetInfo};
+use klar_base::ids::Time;
+use klar_inspect::{EndTransaction, ProducerSnapshot, TransactionalSnapshot};
 
-use crate::app::actions::producers::{ENDS, end};
-use crate::app::format;
-use crate::app::scene::Scene;
-use crate::app::theme::space;
-use crate::app::widgets;
-use crate::ids::Time;
-use crate::inspect::{EndTransaction, ProducerSnapshot, TransactionalSnapshot};
+use crate::actions::producers::{ENDS, end};
+use crate::format;
+use crate::scene::Scene;
+use crate::theme::space;
+use crate::widgets;
 
 /// Since when a transaction is open: `open for 8.2 s`.
 pub fn age(now: Time, transactional: &TransactionalSnapshot) -> String {

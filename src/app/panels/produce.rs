@@ -1,19 +1,19 @@
 //! The produce panel: one record or a stream of them, sent by klar's own producer.
 
 use egui::{ComboBox, DragValue, Frame, Label, Panel, RichText, ScrollArea, Ui};
+use klar_base::ids::{PartitionIndex, partition_by_librdkafka, partition_for_key};
+use klar_inspect::{Acks, MAX_PRODUCER_RATE, PartitionBy, TopicSnapshot};
 
 use super::{produce_field, produce_sent, produce_transactions};
-use crate::app::forms::produce::{
+use crate::forms::produce::{
     COMPRESSIONS, Encoding, Field, HEADER_ROWS, HeaderRow, Mode, ProduceForm,
 };
-use crate::app::forms::sent::Sent;
-use crate::app::forms::templates::{PLACEHOLDERS, TEMPLATES};
-use crate::app::input::steady;
-use crate::app::scene::Scene;
-use crate::app::theme::{self, Theme, size, space};
-use crate::app::{format, widgets};
-use crate::ids::{PartitionIndex, partition_by_librdkafka, partition_for_key};
-use crate::inspect::{Acks, MAX_PRODUCER_RATE, PartitionBy, TopicSnapshot};
+use crate::forms::sent::Sent;
+use crate::forms::templates::{PLACEHOLDERS, TEMPLATES};
+use crate::input::steady;
+use crate::scene::Scene;
+use crate::theme::{self, Theme, size, space};
+use crate::{format, widgets};
 
 /// Lines the value field shows before it scrolls.
 const VALUE_LINES: usize = 7;

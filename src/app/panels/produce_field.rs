@@ -2,10 +2,10 @@
 
 use egui::{Event, Label, RichText, ScrollArea, TextEdit, Ui};
 
-use crate::app::forms::produce::{Encoding, Field, TYPED_BYTES};
-use crate::app::query::record_text::preview;
-use crate::app::theme::{self, Theme, space};
-use crate::app::{format, widgets};
+use crate::forms::produce::{Encoding, Field, TYPED_BYTES};
+use crate::query::record_text::preview;
+use crate::theme::{self, Theme, space};
+use crate::{format, widgets};
 
 /// Characters shown of bytes that are too long for the field.
 const PREVIEW_CHARS: usize = 240;

@@ -3,16 +3,15 @@
 use std::sync::Arc;
 
 use egui::{Color32, Label, RichText, Ui};
+use klar_inspect::{Command, Done, Failure, ProducerSnapshot};
 
 use super::open_transaction;
-use crate::app::forms::produce::{Mode, ProduceForm, fill_in};
-use crate::app::forms::sent::Sent;
-use crate::app::scene::Scene;
-use crate::app::state::Selection;
-use crate::app::theme::{self, Theme};
-use crate::app::{format, widgets};
-use crate::inspect::{Command, Done, Failure, ProducerSnapshot};
-use crate::source;
+use crate::forms::produce::{Mode, ProduceForm, fill_in};
+use crate::forms::sent::Sent;
+use crate::scene::Scene;
+use crate::state::Selection;
+use crate::theme::{self, Theme};
+use crate::{format, widgets};
 
 /// Height the running producers have before they scroll, points.
 const RUNNING: f32 = 104.0;
@@ -75,7 +74,9 @@ fn filled(scene: &Scene<'_>, form: &ProduceForm) -> Result<Vec<Option<String>>, 
     let seeds = (scene.now.0.cast_unsigned() ^ form.sent.rotate_right(16))..;
     let texts = form.templates().into_iter().zip(seeds);
     texts
-        .map(|(text, seed)| source::filled(text.unwrap_or_default(), form.sent, scene.now, seed))
+        .map(|(text, seed)| {
+            klar_source::filled(text.unwrap_or_default(), form.sent, scene.now, seed)
+        })
         .collect()
 }
 

@@ -2,9 +2,9 @@
 
 use egui::{ComboBox, Role, Ui, WidgetInfo};
 
-use crate::app::forms::transactions::{ABORTS, Ends, TransactionsForm};
-use crate::app::theme::{size, space};
-use crate::app::widgets;
+use crate::forms::transactions::{ABORTS, Ends, TransactionsForm};
+use crate::theme::{size, space};
+use crate::widgets;
 
 /// Draws the fields, the last of the panel: what appears moves nothing.
 pub fn draw(ui: &mut Ui, form: &mut TransactionsForm) {

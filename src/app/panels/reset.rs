@@ -4,18 +4,18 @@
 use std::sync::Arc;
 
 use egui::{ComboBox, Frame, Label, Panel, RichText, Role, ScrollArea, Ui, WidgetInfo, vec2};
-
-use crate::app::forms::reset::{How, ResetForm, apply};
-use crate::app::forms::sent::Sent;
-use crate::app::query::consumers::{start, stoppable};
-use crate::app::query::groups::member_names;
-use crate::app::query::reported;
-use crate::app::scene::Scene;
-use crate::app::theme::{self, Theme, size, space};
-use crate::app::{format, widgets};
-use crate::inspect::{
+use klar_inspect::{
     ClusterSnapshot, Command, Failure, GroupMember, GroupSnapshot, Place, ResetRow, shell_word,
 };
+
+use crate::forms::reset::{How, ResetForm, apply};
+use crate::forms::sent::Sent;
+use crate::query::consumers::{start, stoppable};
+use crate::query::groups::member_names;
+use crate::query::reported;
+use crate::scene::Scene;
+use crate::theme::{self, Theme, size, space};
+use crate::{format, widgets};
 
 /// Width of the check box and of each number, points.
 const CHECK: f32 = 28.0;
@@ -292,7 +292,7 @@ fn table(ui: &mut Ui, form: &mut ResetForm, rows: &[ResetRow]) {
             for row in &rows[visible] {
                 ui.horizontal(|ui| {
                     check(ui, form, row);
-                    let number = |offset: Option<crate::ids::Offset>| {
+                    let number = |offset: Option<klar_base::ids::Offset>| {
                         offset.map_or("–".to_owned(), |offset| format::signed(offset.0))
                     };
                     let label = format!("{}-{}", row.topic, row.partition);
@@ -322,7 +322,7 @@ fn check(ui: &mut Ui, form: &mut ResetForm, row: &ResetRow) {
         vec2(CHECK, size::ROW),
         egui::Checkbox::without_text(&mut taken),
     );
-    let number = |offset: Option<crate::ids::Offset>| {
+    let number = |offset: Option<klar_base::ids::Offset>| {
         offset.map_or("nothing".to_owned(), |offset| format::signed(offset.0))
     };
     response.widget_info(|| {
@@ -429,8 +429,9 @@ fn ctl_arguments(form: &ResetForm, rows: &[ResetRow]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use klar_base::ids::{Offset, PartitionIndex};
+
     use super::*;
-    use crate::ids::{Offset, PartitionIndex};
 
     #[test]
     fn a_command_does_what_the_dialog_does_and_nothing_in_a_name_runs() {

@@ -6,12 +6,13 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
+use klar_base::ids::BrokerId;
+use klar_inspect::{ClusterSnapshot, TopicSnapshot};
+
 use super::internal::Ailing;
 use super::moves::is_moving;
 use super::replicas::{Ills, counts_down};
 use super::reported::has_offsets;
-use crate::ids::BrokerId;
-use crate::inspect::{ClusterSnapshot, TopicSnapshot};
 
 /// The sums of the newest picture.
 #[derive(Debug, Default)]

@@ -3,12 +3,13 @@
 
 use std::collections::HashSet;
 
-use super::isolation::{Kept, is_record};
-use crate::app::format;
-use crate::ids::{Offset, Time};
-use crate::inspect::{
+use klar_base::ids::{Offset, Time};
+use klar_inspect::{
     CleaningRun, CleaningSnapshot, Isolation, Lane, PartitionSnapshot, TopicSnapshot,
 };
+
+use super::isolation::{Kept, is_record};
+use crate::format;
 
 /// Kafka's default of `min.cleanable.dirty.ratio`.
 const RATIO: f64 = 0.5;
@@ -123,8 +124,9 @@ pub fn last_run(now: Time, run: &CleaningRun) -> String {
 
 #[cfg(test)]
 mod tests {
+    use klar_inspect::{ConfigValue, SegmentSnapshot};
+
     use super::*;
-    use crate::inspect::{ConfigValue, SegmentSnapshot};
 
     fn topic(configs: &[(&'static str, &str)]) -> TopicSnapshot {
         let config = |(name, value): &(&'static str, &str)| ConfigValue {
@@ -157,8 +159,8 @@ mod tests {
 
     #[test]
     fn a_record_is_obsolete_once_a_later_one_of_its_key_is_committed() {
-        use crate::inspect::{Cell, CellKind, TransactionOutcome, TransactionSpan};
         use CellKind::{Abort, Record, Tombstone};
+        use klar_inspect::{Cell, CellKind, TransactionOutcome, TransactionSpan};
         let log = [
             (Some(1), Record),
             (Some(2), Record),
@@ -177,7 +179,7 @@ mod tests {
         };
         let lane = Lane {
             topic: "cars".into(),
-            partition: crate::ids::PartitionIndex(0),
+            partition: klar_base::ids::PartitionIndex(0),
             from: Offset(0),
             to: Offset(8),
             cells: (0..).zip(log).map(cell).collect(),
@@ -186,8 +188,8 @@ mod tests {
             transactions: vec![TransactionSpan {
                 outcome: TransactionOutcome::Aborted,
                 batches: vec![(Offset(4), Offset(5))],
-                producer_id: crate::ids::ProducerId(1),
-                producer_epoch: crate::ids::ProducerEpoch(0),
+                producer_id: klar_base::ids::ProducerId(1),
+                producer_epoch: klar_base::ids::ProducerEpoch(0),
                 marker: Some(Offset(5)),
             }],
         };

@@ -1,12 +1,13 @@
 //! klar's own consumers in words and numbers, and what can be done to one.
 
-use super::reported::has_offsets;
-use crate::app::format;
-use crate::ids::Time;
-use crate::inspect::{
+use klar_base::ids::Time;
+use klar_inspect::{
     ClusterSnapshot, Command, ConsumerPlan, ConsumerReads, ConsumerSnapshot, ConsumerState,
     IsolatedPlan, Isolation, MemberProtocol,
 };
+
+use super::reported::has_offsets;
+use crate::format;
 
 /// Something to do to a consumer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -155,7 +156,7 @@ pub fn owns(consumer: &ConsumerSnapshot) -> String {
 /// Records between what it has processed and the high watermarks of its partitions; `None` while that is not known
 /// of any.
 pub fn lag(consumer: &ConsumerSnapshot, picture: &ClusterSnapshot) -> Option<i64> {
-    let one = |shown: &crate::inspect::ConsumedPartition| {
+    let one = |shown: &klar_inspect::ConsumedPartition| {
         let topic = picture.topic(&shown.topic)?;
         let index = usize::try_from(shown.partition.0).ok()?;
         let partition = topic.partitions.get(index).filter(|p| has_offsets(p))?;

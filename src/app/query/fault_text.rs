@@ -1,7 +1,8 @@
 //! A fault's effects as text to copy, and its name for users who cannot see its card.
 
-use crate::app::format;
-use crate::inspect::faults::Fault;
+use klar_inspect::faults::Fault;
+
+use crate::format;
 
 /// `Broker 2 was killed at 22:16:58.213`.
 pub fn name(fault: &Fault) -> String {

@@ -3,10 +3,11 @@
 //! The cluster's picture, the inspector, the keys and the palette all take their commands from here. Faults are read from
 //! the picture, so each is shown for exactly as long as it lasts, no matter who caused it.
 
+use klar_base::ids::{BrokerId, PartitionIndex};
+use klar_inspect::{BrokerSnapshot, BrokerState, ClusterSnapshot, Command, PartitionSnapshot};
+
 use super::moves;
 use super::replicas::{ReplicaRole, is_up};
-use crate::ids::{BrokerId, PartitionIndex};
-use crate::inspect::{BrokerSnapshot, BrokerState, ClusterSnapshot, Command, PartitionSnapshot};
 
 /// Delays a link is offered, milliseconds.
 const DELAYS_MS: [u32; 3] = [50, 200, 1_000];
@@ -276,8 +277,9 @@ pub fn ways_back(picture: &ClusterSnapshot) -> Vec<Offer> {
 
 #[cfg(test)]
 mod tests {
+    use klar_inspect::LinkSnapshot;
+
     use super::*;
-    use crate::inspect::LinkSnapshot;
 
     fn link(from: i32, to: i32, cut: bool, delay_ms: u64) -> LinkSnapshot {
         LinkSnapshot {

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use super::consumers;
-use super::reported::{UNKNOWN, has_offsets};
-use crate::app::format;
-use crate::ids::{Offset, PartitionIndex, ProducerId};
-use crate::inspect::{
+use klar_base::ids::{Offset, PartitionIndex, ProducerId};
+use klar_inspect::{
     ClusterSnapshot, ConsumerState, GroupLag, GroupMember, GroupSnapshot, GroupType,
 };
+
+use super::consumers;
+use super::reported::{UNKNOWN, has_offsets};
+use crate::format;
 
 /// A partition a group has committed an offset of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,8 +2,9 @@
 //!
 //! `__consumer_offsets` alone has fifty partitions: counted together, they would drown the users' partitions.
 
+use klar_inspect::{ClusterSnapshot, Event, PartitionSnapshot, TopicSnapshot};
+
 use super::replicas::Ills;
-use crate::inspect::{ClusterSnapshot, Event, PartitionSnapshot, TopicSnapshot};
 
 /// The users' topics, or the brokers'.
 pub fn topics(

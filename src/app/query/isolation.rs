@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
-
-use crate::ids::{Offset, PartitionIndex};
-use crate::inspect::{
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_inspect::{
     CellKind, ClusterSnapshot, GroupSnapshot, Isolation, Lane, PartitionSnapshot,
     TransactionOutcome,
 };
+use serde::{Deserialize, Serialize};
 
 /// The reader that a log is drawn for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -192,9 +191,10 @@ pub fn readers<'a>(picture: &'a ClusterSnapshot, topic: &str, most: usize) -> Ve
 
 #[cfg(test)]
 mod tests {
+    use klar_base::ids::{ProducerEpoch, ProducerId};
+    use klar_inspect::{Cell, TransactionSpan};
+
     use super::*;
-    use crate::ids::{ProducerEpoch, ProducerId};
-    use crate::inspect::{Cell, TransactionSpan};
 
     fn lane(aborted: &[(i64, i64)]) -> Lane {
         let cell = |offset: i64| Cell {

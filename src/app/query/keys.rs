@@ -7,12 +7,13 @@
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-use super::record_text::preview;
-use crate::ids::murmur2;
-use crate::inspect::{
+use klar_base::ids::murmur2;
+use klar_inspect::{
     Browse, CellKind, ClusterSnapshot, ConsumedRecord, KEY_BYTES, KeyStart, Lane, RecordDetail,
     count_keys,
 };
+
+use super::record_text::preview;
 
 /// Keys that have hues of their own at a time.
 pub const HUES: usize = 8;

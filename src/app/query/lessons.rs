@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use klar_inspect::{BrokerSnapshot, BrokerState, ClusterSnapshot, Command};
+use klar_source::lessons::Lesson;
+
 use super::faults::{self, Offer, Verb};
 use super::internal;
 use super::replicas::is_peer;
 use super::scenes::SCENES;
-use crate::app::format;
-use crate::inspect::{BrokerSnapshot, BrokerState, ClusterSnapshot, Command};
-use crate::lessons::Lesson;
+use crate::format;
 
 /// Running brokers that lessons count on.
 const BROKERS: usize = 3;
@@ -159,12 +160,13 @@ fn joined(names: &[String]) -> String {
 mod tests {
     use std::sync::Arc;
 
+    use klar_base::ids::{BrokerId, TopicId};
+    use klar_inspect::{BrokerSnapshot, Made, TopicSnapshot};
+
     use super::*;
-    use crate::ids::{BrokerId, TopicId};
-    use crate::inspect::{BrokerSnapshot, Made, TopicSnapshot};
 
     fn lesson(name: &str) -> Lesson {
-        let mut all = crate::lessons::all().into_iter();
+        let mut all = klar_source::lessons::all().into_iter();
         all.find(|lesson| lesson.name == name).unwrap()
     }
 

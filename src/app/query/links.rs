@@ -1,9 +1,10 @@
 //! The links between brokers: what each lets through, and which requests wait on it.
 
-use crate::app::format;
-use crate::app::query::replicas::{is_up, state_word};
-use crate::ids::{BrokerId, Time};
-use crate::inspect::{Asker, BrokerState, ClusterSnapshot, InFlight, WaitsFor};
+use klar_base::ids::{BrokerId, Time};
+use klar_inspect::{Asker, BrokerState, ClusterSnapshot, InFlight, WaitsFor};
+
+use crate::format;
+use crate::query::replicas::{is_up, state_word};
 
 /// What one direction of a link does to what is sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

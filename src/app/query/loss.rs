@@ -2,13 +2,14 @@
 //!
 //! A command that is not listed as harmless counts as destructive, so a new one cannot slip through.
 
+use klar_base::ids::{BrokerId, Offset, PartitionIndex};
+use klar_inspect::{ClusterSnapshot, Command, ConsumerPlan, Fact, PartitionSnapshot, ResetRow};
+
 use super::moves::target;
 use super::replicas::brokers;
 use super::reported::{self, UNKNOWN, or_unknown};
 use super::undo::Moved;
-use crate::app::format;
-use crate::ids::{BrokerId, Offset, PartitionIndex};
-use crate::inspect::{ClusterSnapshot, Command, ConsumerPlan, Fact, PartitionSnapshot, ResetRow};
+use crate::format;
 
 /// A setting whose name contains one of these decides which records are kept.
 const DELETING: [&str; 6] = [

@@ -4,15 +4,16 @@
 //! A move is a reassignment: the new replicas are added, copy the leader's log and join the ISR. Only then are the old
 //! ones deleted.
 
+use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
+use klar_inspect::{
+    BrokerState, ClusterSnapshot, Command, CommandId, PartitionSnapshot, TopicSnapshot,
+};
+
 use super::faults::{self, Offer, Verb};
 use super::replicas::{brokers, min_in_sync};
 use super::reported;
 use super::undo::{MOVE_MS, Undo};
-use crate::app::format;
-use crate::ids::{BrokerId, Offset, PartitionIndex, Time};
-use crate::inspect::{
-    BrokerState, ClusterSnapshot, Command, CommandId, PartitionSnapshot, TopicSnapshot,
-};
+use crate::format;
 
 /// Moves whose end is watched for; the oldest is forgotten beyond this.
 const WATCHED: usize = 64;

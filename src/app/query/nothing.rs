@@ -1,15 +1,16 @@
 //! Why a view or list is empty, read from the picture, and the one action that helps.
 
-use super::groups::{partitions, state_words, transaction_of};
-use super::reported::has_offsets;
-use super::transactions::holder;
-use crate::app::format;
-use crate::ids::Offset;
-use crate::inspect::{
+use klar_base::ids::Offset;
+use klar_inspect::{
     AutoOffsetReset, BrowseFrom, BrowseQuery, ClusterSnapshot, CommitWhen, ConsumedPartition,
     ConsumerReads, ConsumerSnapshot, ConsumerState, EventKind, GroupSnapshot, Isolation,
     PartitionSnapshot, ReadFrom, TopicSnapshot,
 };
+
+use super::groups::{partitions, state_words, transaction_of};
+use super::reported::has_offsets;
+use super::transactions::holder;
+use crate::format;
 
 /// A reason, and what helps.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -338,7 +339,7 @@ pub fn no_offsets(picture: &ClusterSnapshot, group: &GroupSnapshot) -> Nothing {
 /// Why a group reads nothing although all is well: it has read all there is, and nothing is written.
 pub fn all_read(picture: &ClusterSnapshot, group: &GroupSnapshot) -> Option<Nothing> {
     let all = partitions(group, picture);
-    let done = |lag: &crate::inspect::GroupLag<'_>| lag.lag() == Some(0);
+    let done = |lag: &klar_inspect::GroupLag<'_>| lag.lag() == Some(0);
     if group.members.is_empty() || all.is_empty() || !all.iter().all(done) {
         return None;
     }
@@ -373,9 +374,10 @@ pub fn no_transactions(picture: &ClusterSnapshot, topic: Option<&TopicSnapshot>)
 mod tests {
     use std::sync::Arc;
 
+    use klar_base::ids::{PartitionIndex, Time};
+    use klar_inspect::Event;
+
     use super::*;
-    use crate::ids::{PartitionIndex, Time};
-    use crate::inspect::Event;
 
     fn topic(ends: &[(i64, i64)]) -> TopicSnapshot {
         let partition = |(index, (start, end)): (i32, &(i64, i64))| PartitionSnapshot {

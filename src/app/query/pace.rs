@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use klar_inspect::{ClusterSnapshot, Command, PaceSnapshot};
+
 use super::replicas::is_peer;
-use crate::app::format;
-use crate::inspect::{ClusterSnapshot, Command, PaceSnapshot};
+use crate::format;
 
 /// The speeds the window offers: how many seconds a second of the cluster takes, fastest first.
 pub const SLOWDOWNS: [u32; 10] = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000];

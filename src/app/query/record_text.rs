@@ -6,7 +6,7 @@
 use std::fmt::Write as _;
 use std::ops::Range;
 
-use crate::inspect::is_hidden;
+use klar_inspect::is_hidden;
 
 /// Bytes one laid-out run of record text has at most: longer ones freeze the layout.
 pub const RUN_BYTES: usize = 16 * 1024;

@@ -4,8 +4,8 @@
 
 use std::sync::Arc;
 
-use crate::ids::{BrokerId, Offset, Time};
-use crate::inspect::{
+use klar_base::ids::{BrokerId, Offset, Time};
+use klar_inspect::{
     BrokerSnapshot, BrokerState, ClusterSnapshot, ConnectionSnapshot, Event, EventKind,
     PartitionSnapshot, ReplicaSnapshot, ReplicaState, TopicSnapshot,
 };
@@ -94,7 +94,7 @@ impl Ills {
             (self.hurt, "in trouble"),
         ];
         let ills = ills.iter().filter(|(number, _)| *number > 0);
-        ills.map(|(number, what)| format!("{} {what}", crate::app::format::count(*number as u64)))
+        ills.map(|(number, what)| format!("{} {what}", crate::format::count(*number as u64)))
             .collect()
     }
 

@@ -2,14 +2,15 @@
 //!
 //! klar's own brokers report everything, so for them each function gives the plain number.
 
-use super::groups::lag_total;
-use super::replicas::{is_up, state_word};
-use crate::app::format;
-use crate::ids::{BrokerId, Offset};
-use crate::inspect::{
+use klar_base::ids::{BrokerId, Offset};
+use klar_inspect::{
     BrokerSnapshot, ClusterSnapshot, EventGroup, Fact, GroupSnapshot, PartitionSnapshot,
     RemoteBroker, RemoteState, Reported, TopicSnapshot,
 };
+
+use super::groups::lag_total;
+use super::replicas::{is_up, state_word};
+use crate::format;
 
 /// Stands in a table for a number that is not known.
 pub const DASH: &str = "–";

@@ -2,8 +2,9 @@
 //!
 //! A scene is a start file like any other (`assets/scenes/`) that is part of the program.
 
+use klar_inspect::{ClusterSnapshot, Command, StartFrom};
+
 use super::internal;
-use crate::inspect::{ClusterSnapshot, Command, StartFrom};
 
 /// A start file that is part of the program.
 #[derive(Debug)]
@@ -18,17 +19,17 @@ pub static SCENES: [StartScene; 3] = [
     StartScene {
         name: "Connected cars",
         says: "Forty cars report where they are. One group warns at once, one stores in batches.",
-        text: include_str!("../../../assets/scenes/connected-cars.toml"),
+        text: include_str!("../assets/scenes/connected-cars.toml"),
     },
     StartScene {
         name: "Clicks in a shop",
         says: "Many visitors look, few buy: two topics, one of them much busier than the other.",
-        text: include_str!("../../../assets/scenes/shop-clicks.toml"),
+        text: include_str!("../assets/scenes/shop-clicks.toml"),
     },
     StartScene {
         name: "Readings of servers",
         says: "Two racks report their load. A dashboard and an alarm each read all of it.",
-        text: include_str!("../../../assets/scenes/server-readings.toml"),
+        text: include_str!("../assets/scenes/server-readings.toml"),
     },
 ];
 

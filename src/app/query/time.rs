@@ -2,7 +2,7 @@
 
 use jiff::civil::{Date, Time};
 
-use crate::app::format::{civil, from_civil};
+use crate::format::{civil, from_civil};
 
 /// First and last year of a date that is read.
 const YEARS: std::ops::RangeInclusive<i16> = 1970..=9998;

@@ -4,14 +4,15 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::isolation::{self, Given, Kept};
-use super::reported;
-use crate::app::format;
-use crate::ids::{Offset, PartitionIndex, ProducerEpoch, ProducerId, Time};
-use crate::inspect::{
+use klar_base::ids::{Offset, PartitionIndex, ProducerEpoch, ProducerId, Time};
+use klar_inspect::{
     ClusterSnapshot, Fact, Isolation, Lane, OpenTransaction, PartitionSnapshot, TopicSnapshot,
     TransactionOutcome, TransactionSnapshot, TransactionSpan, TransactionState,
 };
+
+use super::isolation::{self, Given, Kept};
+use super::reported;
+use crate::format;
 
 /// The internal topic that coordinators keep transactions in.
 const STATE_TOPIC: &str = "__transaction_state";

@@ -4,9 +4,10 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use crate::app::format;
-use crate::ids::Time;
-use crate::inspect::{TransferSnapshot, TransferState, TransferWay};
+use klar_base::ids::Time;
+use klar_inspect::{TransferSnapshot, TransferState, TransferWay};
+
+use crate::format;
 
 /// Transfers that have a line at once.
 const SHOWN: usize = 3;
@@ -103,8 +104,9 @@ fn rough(ms: u64) -> String {
 
 #[cfg(test)]
 mod tests {
+    use klar_inspect::Failure;
+
     use super::*;
-    use crate::inspect::Failure;
 
     fn transfer(id: u64, state: TransferState) -> TransferSnapshot {
         TransferSnapshot {

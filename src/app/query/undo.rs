@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::ids::Time;
-use crate::inspect::{ClusterSnapshot, Command, GroupSnapshot, ResetRow};
+use klar_base::ids::Time;
+use klar_inspect::{ClusterSnapshot, Command, GroupSnapshot, ResetRow};
 
 /// Milliseconds during which an election or a move can be taken back.
 pub const MOVE_MS: i64 = 10_000;

@@ -77,9 +77,10 @@ pub fn first() -> impl Iterator<Item = &'static Word> {
 mod tests {
     use std::collections::BTreeSet;
 
+    use klar_base::ids::Time;
+    use klar_inspect::ClusterSnapshot;
+
     use super::*;
-    use crate::ids::Time;
-    use crate::inspect::ClusterSnapshot;
 
     /// PRODUCT.md's list.
     const PROMISED: &[&str] = &[

@@ -2,13 +2,14 @@
 //!
 //! The source is private to this file, so no button, key, undo chip or dialog can go around it.
 
+use klar_inspect::{Command, CommandId, one_line};
+use klar_source::Source;
+
 use super::Scene;
-use crate::app::forms::sent::Sent;
-use crate::app::query::loss::{self, Loss};
-use crate::app::state::Dialog;
-use crate::app::state::notices::Say;
-use crate::inspect::{Command, CommandId, one_line};
-use crate::source::Source;
+use crate::forms::sent::Sent;
+use crate::query::loss::{self, Loss};
+use crate::state::Dialog;
+use crate::state::notices::Say;
 
 /// A source that only [`Scene`] can send to.
 pub struct Gate<'a>(&'a dyn Source);

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
+use klar_inspect::{RemoteSnapshot, RemoteState, SIGHT_ROWS, Sight, TopicSnapshot};
+
 use super::Scene;
-use crate::app::format;
-use crate::app::query::census::Census;
-use crate::app::query::transactions::{Open, open_in};
-use crate::inspect::{RemoteSnapshot, RemoteState, SIGHT_ROWS, Sight, TopicSnapshot};
+use crate::format;
+use crate::query::census::Census;
+use crate::query::transactions::{Open, open_in};
 
 /// Up to this many groups are all described to find a topic's readers. Kafka has no request for that.
 const GROUPS_SEARCHED: usize = 20;

@@ -3,19 +3,19 @@
 //! Each says what it means. A line about a fault has a button that repairs it.
 
 use egui::{Color32, CornerRadius, Frame, Label, Margin, RichText, Role, Stroke, Ui, WidgetInfo};
+use klar_inspect::{BrokerSnapshot, BrokerState, ClusterSnapshot, PartitionSnapshot};
 
-use crate::app::actions::faults::perform;
-use crate::app::query::cleaning::percent;
-use crate::app::query::faults::{self, Offer, Verb};
-use crate::app::query::internal::Ailing;
-use crate::app::query::replicas::{self, is_up, state_word};
-use crate::app::query::{moves, pace};
-use crate::app::scene::Scene;
-use crate::app::state::lessons::ALL;
-use crate::app::state::{ClusterTab, Selection};
-use crate::app::theme::{self, Theme, radius, size, space};
-use crate::app::{format, widgets};
-use crate::inspect::{BrokerSnapshot, BrokerState, ClusterSnapshot, PartitionSnapshot};
+use crate::actions::faults::perform;
+use crate::query::cleaning::percent;
+use crate::query::faults::{self, Offer, Verb};
+use crate::query::internal::Ailing;
+use crate::query::replicas::{self, is_up, state_word};
+use crate::query::{moves, pace};
+use crate::scene::Scene;
+use crate::state::lessons::ALL;
+use crate::state::{ClusterTab, Selection};
+use crate::theme::{self, Theme, radius, size, space};
+use crate::{format, widgets};
 
 /// Ways back that stand in one line; the cards have the others.
 const WAYS_BACK: usize = 3;
@@ -218,7 +218,7 @@ fn moves_under_way(ui: &mut Ui, scene: &mut Scene<'_>) {
         let first = Selection::Partition((*topic).to_owned(), partition.index);
         scene.state.select(first);
         if scene.is_remote() {
-            crate::app::actions::remote::show(scene, ClusterTab::Moves);
+            crate::actions::remote::show(scene, ClusterTab::Moves);
         }
     }
     ui.add_space(space::S);

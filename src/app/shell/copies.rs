@@ -1,14 +1,14 @@
 //! A line above the view for each copy between clusters: its progress, then how it ended.
 
 use egui::{Align, Color32, Label, Layout, RichText, ScrollArea, Ui, vec2};
+use klar_inspect::{CopyProgress, CopyState, one_line};
 
 use super::transfers::{bar, close_button, frame};
-use crate::app::actions::copying::{can_copy, is_unfinished, open};
-use crate::app::scene::Scene;
-use crate::app::state::{ClusterWish, CopyLine, CopyStart};
-use crate::app::theme::{self, Theme, size, space};
-use crate::app::{format, widgets};
-use crate::inspect::{CopyProgress, CopyState, one_line};
+use crate::actions::copying::{can_copy, is_unfinished, open};
+use crate::scene::Scene;
+use crate::state::{ClusterWish, CopyLine, CopyStart};
+use crate::theme::{self, Theme, size, space};
+use crate::{format, widgets};
 
 /// A longer outcome scrolls, points.
 const OUTCOME_HEIGHT: f32 = 72.0;

@@ -3,15 +3,15 @@
 use egui::{
     Align2, Area, Context, CornerRadius, Id, LayerId, Order, Pos2, Rect, Stroke, StrokeKind, vec2,
 };
+use klar_inspect::Failure;
 
 use super::notices::frame;
-use crate::app::actions::transfers::cannot_import;
-use crate::app::input::dropping::{self, Files, Taker};
-use crate::app::scene::Scene;
-use crate::app::state::Dialog;
-use crate::app::theme::{Theme, radius, size, space};
-use crate::app::widgets;
-use crate::inspect::Failure;
+use crate::actions::transfers::cannot_import;
+use crate::input::dropping::{self, Files, Taker};
+use crate::scene::Scene;
+use crate::state::Dialog;
+use crate::theme::{Theme, radius, size, space};
+use crate::widgets;
 
 pub fn dropping(ctx: &Context, scene: &mut Scene<'_>) {
     let taker = dropping::taker(ctx);

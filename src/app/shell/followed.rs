@@ -4,9 +4,9 @@ use egui::{
     CornerRadius, Frame, Margin, Panel, Role, Sense, Stroke, StrokeKind, Ui, WidgetInfo, pos2, vec2,
 };
 
-use crate::app::scene::Scene;
-use crate::app::theme::{self, Theme, radius, size, space};
-use crate::app::widgets::{self, lane_paint};
+use crate::scene::Scene;
+use crate::theme::{self, Theme, radius, size, space};
+use crate::widgets::{self, lane_paint};
 
 /// Draws the chip at the foot of the navigation; a click on it ends the following. Nothing while no key is followed.
 pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>) {

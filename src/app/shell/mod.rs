@@ -16,7 +16,11 @@ mod topbar;
 mod transfers;
 mod words;
 
+pub use dropping::dropping;
 use egui::{CentralPanel, Frame, Margin, Panel, Rect, Ui, Vec2, vec2};
+pub use notices::notices;
+pub use presenter::keys_and_clicks;
+pub use words::words;
 
 use super::input::hands::Places;
 use super::input::steady;
@@ -25,13 +29,8 @@ use super::state::FormPanel;
 use super::theme::{Theme, size, space};
 use super::views::View;
 use super::{inspector, panels};
-use crate::app::query::reported;
-use crate::app::views::connection;
-
-pub use dropping::dropping;
-pub use notices::notices;
-pub use presenter::keys_and_clicks;
-pub use words::words;
+use crate::query::reported;
+use crate::views::connection;
 
 /// Draws the whole window but for dialogs and notices.
 pub fn draw(ui: &mut Ui, views: &mut [Box<dyn View>], scene: &mut Scene<'_>) {

@@ -1,16 +1,16 @@
 //! The left navigation: the views with their live numbers, below them the topics.
 
 use egui::{RichText, ScrollArea, Ui};
+use klar_inspect::BrokerState;
 
 use super::followed;
-use crate::app::input::dropping::takes_files;
-use crate::app::query::reported;
-use crate::app::scene::Scene;
-use crate::app::state::{ClusterWish, Selection, ViewKey};
-use crate::app::theme::{self, Theme, size, space};
-use crate::app::views::View;
-use crate::app::widgets;
-use crate::inspect::BrokerState;
+use crate::input::dropping::takes_files;
+use crate::query::reported;
+use crate::scene::Scene;
+use crate::state::{ClusterWish, Selection, ViewKey};
+use crate::theme::{self, Theme, size, space};
+use crate::views::View;
+use crate::widgets;
 
 /// The brokers' part of what the views leave of the navigation, at most.
 const BROKERS_SHARE: f32 = 0.6;

@@ -2,13 +2,13 @@
 //! away. They cover neither the inspector's buttons nor those below the log lanes.
 
 use egui::{Align2, Area, Button, CornerRadius, Frame, Id, Margin, Order, RichText, Ui, vec2};
+use klar_inspect::{Command, Severity};
 
 use super::presenter::TIMELINE;
-use crate::app::scene::Scene;
-use crate::app::state::notices::Notice;
-use crate::app::theme::{self, Theme, radius, size, space};
-use crate::app::{format, widgets};
-use crate::inspect::{Command, Severity};
+use crate::scene::Scene;
+use crate::state::notices::Notice;
+use crate::theme::{self, Theme, radius, size, space};
+use crate::{format, widgets};
 
 /// Points a notice is wide where the middle view has room for it.
 const WIDTH: f32 = 380.0;

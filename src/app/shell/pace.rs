@@ -4,14 +4,14 @@ use egui::{
     Align, Color32, CornerRadius, Layout, Rect, Response, RichText, Role, Sense, Slider, Ui,
     WidgetInfo, pos2, vec2,
 };
+use klar_inspect::Command;
 
 use super::topbar::chip;
-use crate::app::actions::pace::toggle_pause;
-use crate::app::query::pace::{self, SLOWDOWNS};
-use crate::app::scene::Scene;
-use crate::app::theme::{self, Theme, size, space};
-use crate::app::widgets;
-use crate::inspect::Command;
+use crate::actions::pace::toggle_pause;
+use crate::query::pace::{self, SLOWDOWNS};
+use crate::scene::Scene;
+use crate::theme::{self, Theme, size, space};
+use crate::widgets;
 
 /// What the control takes without its slider, points.
 pub const NARROW: f32 = 124.0;

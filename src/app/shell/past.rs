@@ -4,16 +4,16 @@ use egui::{
     Align, Button, Color32, Label, Layout, Rect, Response, RichText, Role, Sense, Stroke, Ui,
     UiBuilder, WidgetInfo, vec2,
 };
+use klar_base::ids::Time;
 
 use super::pace::{Sign, paint};
-use crate::app::actions::past::{back_to_now, beside, step, toggle};
-use crate::app::format;
-use crate::app::query::pace::speed;
-use crate::app::scene::{Present, Scene};
-use crate::app::state::{Dialog, Looking, SLOWDOWNS};
-use crate::app::theme::{self, Theme, size, space};
-use crate::app::widgets;
-use crate::ids::Time;
+use crate::actions::past::{back_to_now, beside, step, toggle};
+use crate::format;
+use crate::query::pace::speed;
+use crate::scene::{Present, Scene};
+use crate::state::{Dialog, Looking, SLOWDOWNS};
+use crate::theme::{self, Theme, size, space};
+use crate::widgets;
 
 const ICON: [f32; 2] = [24.0, 24.0];
 

@@ -3,11 +3,11 @@
 use egui::{Align2, CursorIcon, Painter, Rect, Response, Stroke, pos2, vec2};
 
 use super::timeline::Axis;
-use crate::app::actions::past::look_at;
-use crate::app::format;
-use crate::app::scene::Scene;
-use crate::app::theme::{self, Theme, radius, size, space};
-use crate::app::widgets;
+use crate::actions::past::look_at;
+use crate::format;
+use crate::scene::Scene;
+use crate::theme::{self, Theme, radius, size, space};
+use crate::widgets;
 
 /// Height of the stripe that says of which time pictures are kept.
 const STRIPE: f32 = 3.0;

@@ -13,11 +13,11 @@ use egui::{
 };
 
 use super::{beside, middle, past, timeline, topbar};
-use crate::app::query::pace;
-use crate::app::scene::Scene;
-use crate::app::theme::{self, Theme, radius, size, space};
-use crate::app::views::View;
-use crate::app::widgets;
+use crate::query::pace;
+use crate::scene::Scene;
+use crate::theme::{self, Theme, radius, size, space};
+use crate::views::View;
+use crate::widgets;
 
 /// Height of the enlarged window, points.
 const HEIGHT: f32 = 560.0;

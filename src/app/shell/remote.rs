@@ -1,17 +1,17 @@
 //! The shell's parts for a remote cluster: the lock, the budget, and banners about the connection.
 
 use egui::{Button, Color32, RichText, Stroke, Ui, vec2};
+use klar_base::ids::BrokerId;
+use klar_inspect::{RemoteSnapshot, RemoteState};
 
 use super::banner::line;
-use crate::app::actions::remote::{self, can_unlock};
-use crate::app::format;
-use crate::app::query::replicas::{brokers, is_up};
-use crate::app::query::reported::{is_blank, is_unreachable, remote_broker};
-use crate::app::scene::Scene;
-use crate::app::state::{ClusterTab, Dialog, Selection, ViewKey};
-use crate::app::theme::{self, Theme, size, space};
-use crate::ids::BrokerId;
-use crate::inspect::{RemoteSnapshot, RemoteState};
+use crate::actions::remote::{self, can_unlock};
+use crate::format;
+use crate::query::replicas::{brokers, is_up};
+use crate::query::reported::{is_blank, is_unreachable, remote_broker};
+use crate::scene::Scene;
+use crate::state::{ClusterTab, Dialog, Selection, ViewKey};
+use crate::theme::{self, Theme, size, space};
 
 /// A banner counts more brokers than these instead of naming them.
 const BROKERS_NAMED: usize = 3;

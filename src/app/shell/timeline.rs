@@ -10,19 +10,19 @@ use egui::{
     Align, Align2, Color32, Layout, Painter, Pos2, Rect, RichText, Role, Sense, Shape, Stroke, Ui,
     WidgetInfo, pos2,
 };
+use klar_base::ids::{BrokerId, Time};
+use klar_inspect::{ClusterSnapshot, Event, EventKind};
 
 use super::playhead;
-use crate::app::actions::past::look_at_event;
-use crate::app::history::{History, Point};
-use crate::app::query::internal;
-use crate::app::query::replicas::brokers;
-use crate::app::query::reported;
-use crate::app::scene::Scene;
-use crate::app::state::Selection;
-use crate::app::theme::{self, Theme, size, space};
-use crate::app::{format, widgets};
-use crate::ids::{BrokerId, Time};
-use crate::inspect::{ClusterSnapshot, Event, EventKind};
+use crate::actions::past::look_at_event;
+use crate::history::{History, Point};
+use crate::query::internal;
+use crate::query::replicas::brokers;
+use crate::query::reported;
+use crate::scene::Scene;
+use crate::state::Selection;
+use crate::theme::{self, Theme, size, space};
+use crate::{format, widgets};
 
 /// Seconds the timeline can show, and how the choice is named.
 const SPANS: [(u32, &str); 4] = [

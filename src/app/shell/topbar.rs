@@ -3,17 +3,17 @@
 use egui::{
     Align, Button, Color32, Frame, Layout, Margin, RichText, Role, Sense, Ui, WidgetInfo, vec2,
 };
+use klar_inspect::{BrokerState, open_to_others};
 
 use super::pace;
 use super::remote;
-use crate::app::actions::{Keys, everywhere};
-use crate::app::query::replicas::{is_up, state_word};
-use crate::app::query::reported;
-use crate::app::scene::Scene;
-use crate::app::state::{Dialog, ThemeChoice};
-use crate::app::theme::{self, Theme, radius, size, space};
-use crate::app::{format, widgets};
-use crate::inspect::{BrokerState, open_to_others};
+use crate::actions::{Keys, everywhere};
+use crate::query::replicas::{is_up, state_word};
+use crate::query::reported;
+use crate::scene::Scene;
+use crate::state::{Dialog, ThemeChoice};
+use crate::theme::{self, Theme, radius, size, space};
+use crate::{format, widgets};
 
 /// What the buttons at the right take, points.
 const BUTTONS_ROOM: f32 = 330.0;
@@ -222,7 +222,7 @@ fn health_chip(ui: &mut Ui, scene: &mut Scene<'_>) {
     {
         scene
             .state
-            .select(crate::app::state::Selection::Broker(broker.id));
+            .select(crate::state::Selection::Broker(broker.id));
     }
 }
 

@@ -5,13 +5,13 @@ use egui::{
     Align, Button, Color32, CornerRadius, Frame, Label, Layout, Margin, Rect, Response, RichText,
     Role, Sense, Stroke, Ui, WidgetInfo, vec2,
 };
+use klar_inspect::{TransferSnapshot, TransferState, TransferWay};
 
-use crate::app::actions::transfers::{cancel, copy_path, look_at};
-use crate::app::query::transfers::{file_name, progress, share, shown, title};
-use crate::app::scene::Scene;
-use crate::app::theme::{self, Theme, radius, size, space};
-use crate::app::{format, widgets};
-use crate::inspect::{TransferSnapshot, TransferState, TransferWay};
+use crate::actions::transfers::{cancel, copy_path, look_at};
+use crate::query::transfers::{file_name, progress, share, shown, title};
+use crate::scene::Scene;
+use crate::theme::{self, Theme, radius, size, space};
+use crate::{format, widgets};
 
 /// Width and height of the bar, points.
 const BAR: [f32; 2] = [140.0, 6.0];

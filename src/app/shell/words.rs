@@ -4,10 +4,10 @@ use egui::{
     Context, Frame, Margin, Popup, PopupCloseBehavior, RectAlign, Response, SetOpenCommand, Tooltip,
 };
 
-use crate::app::scene::Scene;
-use crate::app::theme::{size, space};
-use crate::app::widgets::term::{self, Asked};
-use crate::app::widgets::word_card;
+use crate::scene::Scene;
+use crate::theme::{size, space};
+use crate::widgets::term::{self, Asked};
+use crate::widgets::word_card;
 
 /// Draws it once everything else is drawn.
 pub fn words(ctx: &Context, scene: &mut Scene<'_>) {

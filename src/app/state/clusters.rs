@@ -1,6 +1,6 @@
 //! The clusters that are open in this window, as each of them sees the list.
 
-use crate::access::Access;
+use klar_access::Access;
 
 /// A cluster that is open in this window.
 #[derive(Debug, Clone)]

@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use klar_base::ids::Time;
+use klar_inspect::ClusterSnapshot;
+use klar_source::copying::{CopyOrder, Copying};
+use klar_source::remote::RemoteBackend;
+
 use super::OpenCluster;
-use crate::ids::Time;
-use crate::inspect::ClusterSnapshot;
-use crate::source::copying::{CopyOrder, Copying};
 
 /// Copies that have a line above the view; no more run at a time.
 pub const MAX_COPIES: usize = 3;
@@ -18,6 +20,8 @@ pub struct Copies {
     pub data_dir: Option<PathBuf>,
     /// Takes the journals of copies between two remote clusters, which must outlive a temporary `data_dir`.
     pub remote_journal_dir: Option<PathBuf>,
+    /// Plans copies and lists unfinished ones. The whole window sets it; a lone `App` has none.
+    pub backend: Option<RemoteBackend>,
     pub lines: Vec<CopyLine>,
     /// When each cluster locks again, in its time and in ours. A minimised window draws no frame, so the copies get these.
     unlocks: BTreeMap<String, (Time, Instant)>,

@@ -5,9 +5,9 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use crate::ids::{PartitionIndex, Time};
-use crate::inspect::ClusterSnapshot;
-use crate::inspect::faults::{Fault, Faults, Lost};
+use klar_base::ids::{PartitionIndex, Time};
+use klar_inspect::ClusterSnapshot;
+use klar_inspect::faults::{Fault, Faults, Lost};
 
 /// Cluster time after which a change is kept that no event came with, microseconds.
 const KEPT_EVERY_US: u64 = 250_000;

@@ -1,17 +1,18 @@
 //! The running lesson: when it begins, which part is shown, and what follows it.
 //!
-//! The engine (`crate::lessons`) sees each picture once a frame and sends its commands itself. The panel and the keys
+//! The engine (`klar_source::lessons`) sees each picture once a frame and sends its commands itself. The panel and the keys
 //! only [`Ask`].
 
 use std::sync::{Arc, LazyLock};
 
+use klar_base::ids::{BrokerId, PartitionIndex, Time};
+use klar_inspect::{ClusterSnapshot, Command, CommandId};
+use klar_source::lessons::{self, Act, Beside, Lesson, Phase, Run};
+
 use super::traces::{TRIES, Traces};
 use super::{Selection, TopicTab, UiState, ViewKey};
-use crate::app::forms::sent::Sent;
-use crate::app::query::lessons::{Halt, Obstacle, lacks_brokers};
-use crate::ids::{BrokerId, PartitionIndex, Time};
-use crate::inspect::{ClusterSnapshot, Command, CommandId};
-use crate::lessons::{self, Act, Beside, Lesson, Phase, Run};
+use crate::forms::sent::Sent;
+use crate::query::lessons::{Halt, Obstacle, lacks_brokers};
 
 /// All lessons, in their order.
 pub static ALL: LazyLock<Vec<Arc<Lesson>>> =

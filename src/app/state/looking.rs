@@ -1,6 +1,6 @@
 //! Which moment of the past is shown, and how time advances there.
 
-use crate::ids::Time;
+use klar_base::ids::Time;
 
 /// How slowly the past can be played: a second takes so many. Fastest first.
 pub const SLOWDOWNS: [u32; 3] = [1, 10, 50];

@@ -16,6 +16,11 @@ mod traces;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use klar_base::ids::{BrokerId, PartitionIndex, ProducerId, Time};
+use klar_inspect::{
+    BrowseQuery, ClusterSnapshot, Command, CommandId, EventFilter, GroupSnapshot, ProduceOne,
+};
+
 pub use self::clusters::{ClusterWish, OpenCluster};
 pub use self::copies::{Copies, CopyLine, CopyStart, MAX_COPIES};
 pub use self::fault_cards::FaultCards;
@@ -37,10 +42,6 @@ use super::query::moves::{self, Watched};
 use super::query::scenes::StartScene;
 use super::query::undo;
 pub use super::query::undo::Undo;
-use crate::ids::{BrokerId, PartitionIndex, ProducerId, Time};
-use crate::inspect::{
-    BrowseQuery, ClusterSnapshot, Command, CommandId, EventFilter, GroupSnapshot, ProduceOne,
-};
 
 /// Something shown over the views.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -596,9 +597,10 @@ impl UiState {
 
 #[cfg(test)]
 mod tests {
+    use klar_base::ids::Offset;
+
     use super::*;
-    use crate::app::query::keys::RecordKey;
-    use crate::ids::Offset;
+    use crate::query::keys::RecordKey;
 
     #[test]
     fn escape_goes_up_one_level_at_a_time() {

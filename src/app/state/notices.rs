@@ -6,8 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::ids::Time;
-use crate::inspect::{
+use klar_base::ids::Time;
+use klar_inspect::{
     ClusterSnapshot, CommandId, ConsumerState, EventKind, Failure, OUTCOMES_KEPT, Severity,
 };
 
@@ -220,7 +220,7 @@ impl Notices {
 
     /// Says once that clients find the cluster elsewhere. It happens before there is a window.
     fn see_ports(&mut self, now: Time, picture: &ClusterSnapshot) {
-        let taken = |event: &&std::sync::Arc<crate::inspect::Event>| {
+        let taken = |event: &&std::sync::Arc<klar_inspect::Event>| {
             matches!(event.kind, EventKind::PortsTaken { .. })
         };
         let (false, Some(event)) = (self.ports_said, picture.events.iter().find(taken)) else {
@@ -263,8 +263,9 @@ fn has_line(failure: &Failure, picture: &ClusterSnapshot) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use klar_inspect::Event;
+
     use super::*;
-    use crate::inspect::Event;
 
     #[test]
     fn taken_ports_are_said_once_and_until_it_is_closed() {

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::traces::{REMEMBERED_TRACES, Traces};
-use crate::app::forms::records::RecordsChoices;
-use crate::app::query::isolation::SeenBy;
-use crate::app::theme::size;
-use crate::app::widgets::lane_view::Align;
+use crate::forms::records::RecordsChoices;
+use crate::query::isolation::SeenBy;
+use crate::theme::size;
+use crate::widgets::lane_view::Align;
 
 /// A view by its place in the left navigation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]

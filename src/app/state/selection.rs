@@ -1,8 +1,9 @@
 //! The one thing that is selected, in every view at once.
 
-use crate::app::query::words::Here;
-use crate::ids::{BrokerId, ConnectionId, Offset, PartitionIndex, ProducerId, Time};
-use crate::inspect::{ClusterSnapshot, Event, EventGroup, EventSubject};
+use klar_base::ids::{BrokerId, ConnectionId, Offset, PartitionIndex, ProducerId, Time};
+use klar_inspect::{ClusterSnapshot, Event, EventGroup, EventSubject};
+
+use crate::query::words::Here;
 
 /// The one thing that is selected, in every view at once.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

@@ -5,10 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use klar_inspect::{ClusterSnapshot, Command, GroupSnapshot};
+use klar_source::lessons::Lesson;
 use serde::{Deserialize, Serialize};
-
-use crate::inspect::{ClusterSnapshot, Command, GroupSnapshot};
-use crate::lessons::Lesson;
 
 /// Clusters whose traces are remembered.
 pub const REMEMBERED_TRACES: usize = 8;
@@ -109,12 +108,13 @@ fn is_there(picture: &ClusterSnapshot, name: &str, id: &str) -> bool {
 mod tests {
     use std::sync::Arc;
 
-    use super::*;
-    use crate::app::state::UiState;
-    use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time, TopicId};
-    use crate::inspect::{
+    use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time, TopicId};
+    use klar_inspect::{
         BrokerSnapshot, CommandId, GroupMember, GroupOffset, GroupType, TopicSnapshot,
     };
+
+    use super::*;
+    use crate::state::UiState;
 
     fn with_cars(id: u8) -> ClusterSnapshot {
         let topic = TopicSnapshot {
@@ -130,7 +130,7 @@ mod tests {
 
     #[test]
     fn only_what_a_lesson_made_is_removed() {
-        let lesson = crate::lessons::all().remove(0);
+        let lesson = klar_source::lessons::all().remove(0);
         let mut traces = Traces::default();
         traces.note(&lesson, &with_cars(7));
         let name = "cars".to_owned();

@@ -3,19 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use egui::Ui;
-
-use super::View;
-use crate::app::format;
-use crate::app::query::consumers;
-use crate::app::query::nothing::filtered;
-use crate::app::query::replicas::is_peer;
-use crate::app::scene::Scene;
-use crate::app::state::{ClientsTab, Dialog, Selection, ViewKey};
-use crate::app::theme::{Theme, size, space};
-use crate::app::widgets::{self, Cell, Column, Keyed};
-use crate::inspect::{
+use klar_inspect::{
     ClusterSnapshot, ConnectionSnapshot, ConsumerSnapshot, ConsumerState, ProducerSnapshot,
 };
+
+use super::View;
+use crate::format;
+use crate::query::consumers;
+use crate::query::nothing::filtered;
+use crate::query::replicas::is_peer;
+use crate::scene::Scene;
+use crate::state::{ClientsTab, Dialog, Selection, ViewKey};
+use crate::theme::{Theme, size, space};
+use crate::widgets::{self, Cell, Column, Keyed};
 
 mod doctor;
 mod transactions;

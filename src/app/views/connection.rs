@@ -1,14 +1,14 @@
 //! The first view of a remote cluster: how klar is connected, the load it causes, and what it cannot see.
 
 use egui::{Label, RichText, ScrollArea, Ui};
+use klar_inspect::{Fact, RemoteSnapshot, RemoteState, one_line};
 
-use crate::app::format;
-use crate::app::query::reported::{fact_name, is_blank};
-use crate::app::scene::Scene;
-use crate::app::state::ClusterWish;
-use crate::app::theme::{self, Theme, size, space};
-use crate::app::widgets;
-use crate::inspect::{Fact, RemoteSnapshot, RemoteState, one_line};
+use crate::format;
+use crate::query::reported::{fact_name, is_blank};
+use crate::scene::Scene;
+use crate::state::ClusterWish;
+use crate::theme::{self, Theme, size, space};
+use crate::widgets;
 
 /// Draws the view. It also stands in for every other view until the cluster has answered.
 pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, remote: &RemoteSnapshot) {

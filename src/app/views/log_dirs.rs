@@ -3,17 +3,17 @@
 use std::cmp::Reverse;
 
 use egui::{Ui, vec2};
+use klar_base::ids::BrokerId;
+use klar_inspect::{ClusterSnapshot, Fact, LogDir, TopicSnapshot};
 
 use super::ordering::OrderedFor;
-use crate::app::format;
-use crate::app::query::nothing::filtered;
-use crate::app::query::reported::{self, at_least, or_dash};
-use crate::app::scene::Scene;
-use crate::app::state::Selection;
-use crate::app::theme::{Theme, size, space};
-use crate::app::widgets::{self, Cell, Column};
-use crate::ids::BrokerId;
-use crate::inspect::{ClusterSnapshot, Fact, LogDir, TopicSnapshot};
+use crate::format;
+use crate::query::nothing::filtered;
+use crate::query::reported::{self, at_least, or_dash};
+use crate::scene::Scene;
+use crate::state::Selection;
+use crate::theme::{Theme, size, space};
+use crate::widgets::{self, Cell, Column};
 
 const DIRS: &[Column] = &[
     Column::fixed("broker", 48.0),

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use egui::Ui;
+use klar_base::ids::Time;
+use klar_inspect::ClusterSnapshot;
 
-use crate::app::scene::Scene;
-use crate::ids::Time;
-use crate::inspect::ClusterSnapshot;
+use crate::scene::Scene;
 
 /// Microseconds between two orderings while pictures change.
 const REORDER_EVERY_US: u64 = 500_000;

@@ -1,16 +1,16 @@
 //! A table of partitions of a remote cluster. Each user of it chooses the rows and the columns.
 
 use egui::Ui;
+use klar_base::ids::BrokerId;
+use klar_inspect::PartitionSnapshot;
 
-use crate::app::format;
-use crate::app::query::replicas::{ReplicaRole, is_thin};
-use crate::app::query::reported::{self, number, or_dash};
-use crate::app::scene::Scene;
-use crate::app::state::Selection;
-use crate::app::theme::Theme;
-use crate::app::widgets::{self, Cell, Column};
-use crate::ids::BrokerId;
-use crate::inspect::PartitionSnapshot;
+use crate::format;
+use crate::query::replicas::{ReplicaRole, is_thin};
+use crate::query::reported::{self, number, or_dash};
+use crate::scene::Scene;
+use crate::state::Selection;
+use crate::theme::Theme;
+use crate::widgets::{self, Cell, Column};
 
 /// A partition with its topic's name.
 pub type Place<'a> = (&'a str, &'a PartitionSnapshot);

@@ -8,19 +8,19 @@ use egui::{
     Align, CornerRadius, Layout, Pos2, Rect, ScrollArea, Sense, StrokeKind, Ui, UiBuilder, Vec2,
     vec2,
 };
+use klar_base::ids::Time;
+use klar_inspect::{BrokerState, ClusterSnapshot};
 
 use super::View;
-use crate::app::actions::past::play_all;
-use crate::app::actions::start::{fill, is_free, remove, takes_scenes};
-use crate::app::query::internal;
-use crate::app::query::scenes::SCENES;
-use crate::app::scene::Scene;
-use crate::app::state::lessons::ALL;
-use crate::app::state::{Dialog, ViewKey};
-use crate::app::theme::{self, Theme, radius, size, space};
-use crate::app::{format, widgets};
-use crate::ids::Time;
-use crate::inspect::{BrokerState, ClusterSnapshot};
+use crate::actions::past::play_all;
+use crate::actions::start::{fill, is_free, remove, takes_scenes};
+use crate::query::internal;
+use crate::query::scenes::SCENES;
+use crate::scene::Scene;
+use crate::state::lessons::ALL;
+use crate::state::{Dialog, ViewKey};
+use crate::theme::{self, Theme, radius, size, space};
+use crate::{format, widgets};
 
 /// Width from which cards stand in a row, points.
 const ROW_FROM: f32 = 600.0;
@@ -290,9 +290,10 @@ fn start_file(ui: &mut Ui, scene: &mut Scene<'_>) {
 
 #[cfg(test)]
 mod tests {
+    use klar_base::ids::BrokerId;
+    use klar_inspect::BrokerSnapshot;
+
     use super::*;
-    use crate::ids::BrokerId;
-    use crate::inspect::BrokerSnapshot;
 
     #[test]
     fn a_cluster_is_greeted_with_what_it_is() {

@@ -5,15 +5,15 @@
 use std::sync::Arc;
 
 use egui::{Align2, CornerRadius, Rect, Role, Sense, Stroke, Ui, WidgetInfo, pos2, vec2};
+use klar_inspect::{ClusterSnapshot, Durability, PartitionSnapshot, TopicSnapshot};
 
 use super::View;
 use super::log_dirs::{self, LogDirs};
-use crate::app::query::nothing::filtered;
-use crate::app::scene::Scene;
-use crate::app::state::{Dialog, Selection, ViewKey};
-use crate::app::theme::{self, Theme, radius, size, space};
-use crate::app::{format, widgets};
-use crate::inspect::{ClusterSnapshot, Durability, PartitionSnapshot, TopicSnapshot};
+use crate::query::nothing::filtered;
+use crate::scene::Scene;
+use crate::state::{Dialog, Selection, ViewKey};
+use crate::theme::{self, Theme, radius, size, space};
+use crate::{format, widgets};
 
 /// Columns right of the bar, points: size, records, segments.
 const COLUMNS: [(&str, f32); 3] = [("size", 88.0), ("records", 108.0), ("segments", 76.0)];

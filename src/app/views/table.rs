@@ -10,10 +10,10 @@ use egui::{
     WidgetInfo, pos2, vec2,
 };
 
-use crate::app::input::dropping;
-use crate::app::query::words;
-use crate::app::theme::{self, Theme, radius, size, space};
-use crate::app::widgets::{elided, focus_ring, term};
+use crate::input::dropping;
+use crate::query::words;
+use crate::theme::{self, Theme, radius, size, space};
+use crate::widgets::{elided, focus_ring, term};
 
 /// One column.
 #[derive(Debug, Clone, Copy)]

@@ -1,17 +1,17 @@
 //! A table of transactions: what is open, with what is wrong with it, then what has ended.
 
 use egui::Ui;
+use klar_base::ids::Time;
+use klar_inspect::{ClusterSnapshot, TransactionOutcome, TransactionSnapshot};
 
-use crate::app::format;
-use crate::app::query::transactions::{
+use crate::format;
+use crate::query::transactions::{
     Ended, Open, Producers, Trouble, outcome_word, state_word, will_commit,
 };
-use crate::app::scene::Scene;
-use crate::app::state::Selection;
-use crate::app::theme::{Theme, size};
-use crate::app::widgets::{self, Cell, Column, Keyed};
-use crate::ids::Time;
-use crate::inspect::{ClusterSnapshot, TransactionOutcome, TransactionSnapshot};
+use crate::scene::Scene;
+use crate::state::Selection;
+use crate::theme::{Theme, size};
+use crate::widgets::{self, Cell, Column, Keyed};
 
 const COLUMNS: &[Column] = &[
     Column::text("transaction"),

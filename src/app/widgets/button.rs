@@ -6,8 +6,8 @@ use egui::{
     TextEdit, Ui, WidgetInfo, vec2,
 };
 
-use crate::app::query::nothing::Nothing;
-use crate::app::theme::{self, Theme, radius, size, space};
+use crate::query::nothing::Nothing;
+use crate::theme::{self, Theme, radius, size, space};
 
 /// A button.
 pub fn button(ui: &mut Ui, text: &str) -> Response {

@@ -3,8 +3,8 @@
 
 use egui::{Color32, FontId, Label, Response, RichText, Ui, Vec2, pos2, vec2};
 
-use crate::app::format;
-use crate::app::theme::{self, Theme, size, space};
+use crate::format;
+use crate::theme::{self, Theme, size, space};
 
 /// Rows of facts in one column pair.
 pub struct Facts<'a> {

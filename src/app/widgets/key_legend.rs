@@ -11,9 +11,9 @@ use egui::{
 };
 
 use super::{elided, focus_ring, lane_paint, marked_row};
-use crate::app::format;
-use crate::app::query::keys::{RecordKey, RecordKeys, Shade};
-use crate::app::theme::{self, Theme, lane, radius, size, space};
+use crate::format;
+use crate::query::keys::{RecordKey, RecordKeys, Shade};
+use crate::theme::{self, Theme, lane, radius, size, space};
 
 /// A key that has room.
 struct Entry<'a> {

@@ -6,20 +6,20 @@
 //! Knows no colour (see `lane_paint`) and keeps nothing from frame to frame.
 
 use egui::{Align2, Pos2, Rect, Vec2, pos2, vec2};
+use klar_base::ids::{Offset, PartitionIndex, ProducerId};
+use klar_inspect::{
+    LANE_CELLS, Lane, LaneFocus, PICTURE_CELLS, PartitionSnapshot, TransactionOutcome,
+};
 
 use super::lane_flags::Flag;
 use super::lane_parts::Placed;
 use super::lane_spans::Transactions;
 use super::lane_view::{Align, Bounds, Viewport, ticks};
 use super::{lane_bars, lane_cells};
-use crate::app::format::{counted, signed};
-use crate::app::query::keys::{RecordKeys, Shade};
-use crate::app::query::replicas::ReplicaRole;
-use crate::app::query::reported;
-use crate::ids::{Offset, PartitionIndex, ProducerId};
-use crate::inspect::{
-    LANE_CELLS, Lane, LaneFocus, PICTURE_CELLS, PartitionSnapshot, TransactionOutcome,
-};
+use crate::format::{counted, signed};
+use crate::query::keys::{RecordKeys, Shade};
+use crate::query::replicas::ReplicaRole;
+use crate::query::reported;
 
 /// Rows drawn as cells at most; more are drawn as bars.
 pub const CELL_ROWS: usize = 12;

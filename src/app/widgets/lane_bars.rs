@@ -2,14 +2,14 @@
 //! `BAR_ROWS` one square each, brighter the more comes in. Shows no record contents.
 
 use egui::{Align2, Rect, pos2};
+use klar_inspect::TransactionOutcome;
 
 use super::lane::{
     Canvas, Face, Form, HEAT_LEVELS, HeatGrid, Ink, Metrics, Plan, Row, anchor, snap,
 };
 use super::lane_parts::Placed;
-use crate::app::query::replicas::{ReplicaRole, factor, is_thin};
-use crate::app::query::reported;
-use crate::inspect::TransactionOutcome;
+use crate::query::replicas::{ReplicaRole, factor, is_thin};
+use crate::query::reported;
 
 /// Plans one bar. Bars have no segment brackets, so it says they begin below the row.
 pub(super) fn row(plan: &mut Plan, canvas: &Canvas<'_>, row: &Row<'_>, rect: Rect) -> Placed {

@@ -4,20 +4,18 @@
 //! cells where they would be narrower than the metrics allow, or where the picture holds no records.
 
 use egui::{Align2, Rect, pos2};
+use klar_base::ids::Offset;
+use klar_inspect::{Cell, CellKind, Lane, PartitionSnapshot, SegmentSnapshot, TransactionOutcome};
 
 use super::lane::{Canvas, Face, Form, Ink, Metrics, Plan, Row, anchor, snap};
 use super::lane_flags::{self, Flag, Place};
 use super::lane_parts::{Parts, Placed};
 use super::{lane_gaps, lane_readers, lane_spans};
-use crate::app::format::signed;
-use crate::app::query::cleaning;
-use crate::app::query::isolation::{Kept, is_record};
-use crate::app::query::keys::{RecordKeys, Shade};
-use crate::app::query::replicas::{ReplicaRole, awaited, brokers, factor, is_thin};
-use crate::ids::Offset;
-use crate::inspect::{
-    Cell, CellKind, Lane, PartitionSnapshot, SegmentSnapshot, TransactionOutcome,
-};
+use crate::format::signed;
+use crate::query::cleaning;
+use crate::query::isolation::{Kept, is_record};
+use crate::query::keys::{RecordKeys, Shade};
+use crate::query::replicas::{ReplicaRole, awaited, brokers, factor, is_thin};
 
 /// Segment brackets closer together than this many points are not drawn one by one.
 const SEGMENT_LEAST: f32 = 3.0;

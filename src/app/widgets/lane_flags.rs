@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use egui::{Align2, Rect, pos2};
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_inspect::GroupSnapshot;
 
 use super::lane::{Face, Form, Ink, Metrics, Plan};
-use crate::app::format::signed;
-use crate::ids::{Offset, PartitionIndex};
-use crate::inspect::GroupSnapshot;
+use crate::format::signed;
 
 /// Characters of a group's name on its flag.
 const NAME_CHARS: usize = 18;

@@ -1,6 +1,6 @@
 //! Offsets of a lane that have no record: mostly the cleaner removed what was there.
 
-use crate::inspect::Lane;
+use klar_inspect::Lane;
 
 /// The stretches without a record between two offsets, as far as the lane knows them: first offset and one past the last.
 pub fn of(lane: &Lane, from: i64, to: i64) -> Vec<(i64, i64)> {
@@ -20,9 +20,10 @@ pub fn of(lane: &Lane, from: i64, to: i64) -> Vec<(i64, i64)> {
 
 #[cfg(test)]
 mod tests {
+    use klar_base::ids::{Offset, PartitionIndex};
+    use klar_inspect::{Cell, CellKind};
+
     use super::*;
-    use crate::ids::{Offset, PartitionIndex};
-    use crate::inspect::{Cell, CellKind};
 
     #[test]
     fn every_offset_is_a_record_or_in_a_gap() {

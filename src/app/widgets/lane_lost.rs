@@ -4,10 +4,10 @@
 //! their new records. What is out of sight is named at the edge.
 
 use egui::{Align2, Rect, pos2};
+use klar_base::ids::Offset;
+use klar_inspect::faults::Lost;
 
 use super::lane::{Canvas, Face, Form, Ink, Metrics, Plan, snap};
-use crate::ids::Offset;
-use crate::inspect::faults::Lost;
 
 /// Width of a character on the gap's flag, in those of file names: it is semibold.
 const CHAR: f32 = 1.02;
@@ -94,13 +94,14 @@ fn flag(plan: &mut Plan, words: String, at: egui::Pos2, inside: f32, m: &Metrics
 
 #[cfg(test)]
 mod tests {
+    use klar_base::ids::PartitionIndex;
+    use klar_inspect::PartitionSnapshot;
+
     use super::*;
-    use crate::app::query::keys::RecordKeys;
-    use crate::app::widgets::lane::{self, Row};
-    use crate::app::widgets::lane_paint::metrics;
-    use crate::app::widgets::lane_view::{Align, Viewport};
-    use crate::ids::PartitionIndex;
-    use crate::inspect::PartitionSnapshot;
+    use crate::query::keys::RecordKeys;
+    use crate::widgets::lane::{self, Row};
+    use crate::widgets::lane_paint::metrics;
+    use crate::widgets::lane_view::{Align, Viewport};
 
     /// The forms and words of a gap in a log that ends there.
     fn drawn(log_end: i64, from: i64, below: i64) -> (Vec<Form>, String) {

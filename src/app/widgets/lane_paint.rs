@@ -3,13 +3,13 @@
 //! The one place where a lane's inks become colours of the theme. Decides nothing about what is shown.
 
 use egui::{Color32, FontId, Mesh, Painter, Pos2, Rect, Shape, Vec2, pos2, vec2};
+use klar_inspect::TransactionOutcome;
 
 use super::lane::{Face, Form, HEAT_LEVELS, Ink, Metrics, Plan, Quad, Text};
 use super::{lane_cells, lane_spans};
-use crate::app::query::keys::Shade;
-use crate::app::query::replicas::ReplicaRole;
-use crate::app::theme::{self, Theme};
-use crate::inspect::TransactionOutcome;
+use crate::query::keys::Shade;
+use crate::query::replicas::ReplicaRole;
+use crate::theme::{self, Theme};
 
 /// Points between the strokes of a hatching, in line widths.
 const HATCH_PITCH: f32 = 6.0;

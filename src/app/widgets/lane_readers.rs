@@ -4,15 +4,15 @@
 //! aborted and passed over, only the edge of the bar is drawn.
 
 use egui::{Align2, Rect, pos2};
+use klar_base::ids::Offset;
+use klar_inspect::{Isolation, Lane, TransactionOutcome};
 
 use super::lane::{Extra, Face, Form, Ink, Plan, Row};
 use super::lane_cells::Scale;
 use super::lane_parts::{Parts, reader_height};
 use super::lane_spans::{CHAR, Transactions};
-use crate::app::format;
-use crate::app::query::isolation::{Given, Kept, Reader, is_record};
-use crate::ids::Offset;
-use crate::inspect::{Isolation, Lane, TransactionOutcome};
+use crate::format;
+use crate::query::isolation::{Given, Kept, Reader, is_record};
 
 /// Plans a line of text and a bar for each group that has room.
 pub(super) fn plan(

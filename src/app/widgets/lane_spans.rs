@@ -5,17 +5,16 @@
 //! transaction wrote is drawn strong, what others wrote in between is not.
 
 use egui::{Align2, Rangef, Rect, pos2};
+use klar_base::ids::{Offset, ProducerId, Time};
+use klar_inspect::{PartitionSnapshot, TransactionOutcome};
 
 use super::lane::{Extra, Face, Form, Ink, Metrics, Plan, Quad, Row};
 use super::lane_cells::Scale;
 use super::lane_parts::Parts;
-use crate::app::format;
-use crate::app::query::isolation::{Reader, SeenBy};
-use crate::app::query::transactions::{Producers, SETTLED_US, holder, is_settled, outcome_word};
-use crate::ids::{Offset, ProducerId, Time};
-use crate::inspect::{PartitionSnapshot, TransactionOutcome};
-
 pub use super::lane_parts::READERS;
+use crate::format;
+use crate::query::isolation::{Reader, SeenBy};
+use crate::query::transactions::{Producers, SETTLED_US, holder, is_settled, outcome_word};
 
 /// Names of transactions in one row at most.
 const NAMED: usize = 24;

@@ -1,10 +1,10 @@
 //! What the lanes draw for given partitions, zoom and detail.
 
 use egui::{Rect, pos2};
+use klar_base::ids::{BrokerId, LeaderEpoch};
+use klar_inspect::{Cell, CellKind, ReplicaSnapshot, SegmentSnapshot};
 
 use super::*;
-use crate::ids::{BrokerId, LeaderEpoch};
-use crate::inspect::{Cell, CellKind, ReplicaSnapshot, SegmentSnapshot};
 
 fn metrics() -> Metrics {
     Metrics {

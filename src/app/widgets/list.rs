@@ -6,7 +6,7 @@ use egui::{
 };
 
 use super::{elided, key_mark};
-use crate::app::theme::{self, Theme, radius, space};
+use crate::theme::{self, Theme, radius, space};
 
 /// One row with a name on the left and a live number on the right.
 pub struct Row<'a> {

@@ -4,8 +4,8 @@ use egui::text::{LayoutJob, TextFormat};
 use egui::{Color32, FontId, Label, Response, Ui};
 
 use super::term::explain_hovered;
-use crate::app::query::words::{self, Word};
-use crate::app::theme::{self, Theme};
+use crate::query::words::{self, Word};
+use crate::theme::{self, Theme};
 
 /// Such a text, to be laid out.
 pub fn named(text: &str, font: &FontId, color: Color32) -> LayoutJob {

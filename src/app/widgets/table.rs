@@ -6,7 +6,7 @@ use egui::{
 
 use super::list::{Keyed, rows};
 use super::{elided, focus_ring, term};
-use crate::app::theme::{self, Theme, radius, size, space};
+use crate::theme::{self, Theme, radius, size, space};
 
 /// One column of a table.
 #[derive(Debug, Clone, Copy)]

@@ -9,8 +9,8 @@ use egui::{
 };
 
 use super::{elided, focus_ring, heading, name_cell};
-use crate::app::query::words::{self, Here, Word};
-use crate::app::theme::{self, Theme, size, space};
+use crate::query::words::{self, Here, Word};
+use crate::theme::{self, Theme, size, space};
 
 /// The dot behind a word, and how far behind it.
 const DOT: f32 = 1.25;

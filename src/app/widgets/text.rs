@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use egui::text::{LayoutJob, TextWrapping};
 use egui::{Align, Color32, FontId, Galley, Label, Layout, Response, RichText, Ui};
+use klar_inspect::one_line;
 
-use crate::app::theme::{self, Theme, space};
-use crate::inspect::one_line;
+use crate::theme::{self, Theme, space};
 
 /// A page title.
 pub fn title(ui: &mut Ui, text: &str) -> Response {

@@ -3,16 +3,15 @@
 //!
 //! Differs from Apache Kafka: there is no authorizer to configure.
 
-use super::super::Broker;
-use super::super::dispatch::{Answer, Answered, Asked, check_entries};
-use crate::wire::messages::create_acls::{
-    AclCreationResult, CreateAclsRequest, CreateAclsResponse,
-};
-use crate::wire::messages::delete_acls::{
+use klar_wire::messages::create_acls::{AclCreationResult, CreateAclsRequest, CreateAclsResponse};
+use klar_wire::messages::delete_acls::{
     DeleteAclsFilterResult, DeleteAclsRequest, DeleteAclsResponse,
 };
-use crate::wire::messages::describe_acls::{DescribeAclsRequest, DescribeAclsResponse};
-use crate::wire::{ErrorCode, Reader};
+use klar_wire::messages::describe_acls::{DescribeAclsRequest, DescribeAclsResponse};
+use klar_wire::{ErrorCode, Reader};
+
+use super::super::Broker;
+use super::super::dispatch::{Answer, Answered, Asked, check_entries};
 
 pub(super) fn answer_describe(_: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     DescribeAclsRequest::decode(reader, asked.version)?;

@@ -4,15 +4,16 @@
 //!
 //! Differs from Apache Kafka: in nothing.
 
+use klar_base::ids::{ProducerEpoch, ProducerId};
+use klar_state::group::partition_of;
+use klar_state::txn::{Partitions, Producer};
+use klar_wire::messages::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
+use klar_wire::{ErrorCode, Reader};
+
 use super::super::Broker;
 use super::super::coordinators::finding::GROUPS;
 use super::super::coordinators::transaction_answers::{TransactionAnswer, code_in};
 use super::super::dispatch::{Answer, Answered, Asked};
-use crate::group::partition_of;
-use crate::ids::{ProducerEpoch, ProducerId};
-use crate::txn::{Partitions, Producer};
-use crate::wire::messages::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
-use crate::wire::{ErrorCode, Reader};
 
 /// First version that knows PRODUCER_FENCED.
 const KNOWS_FENCED: i16 = 2;

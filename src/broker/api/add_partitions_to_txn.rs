@@ -6,23 +6,24 @@
 //!
 //! Differs from Apache Kafka: a transaction has at most 10,000 partitions.
 
-use super::super::Broker;
-use super::super::coordinators::transaction_answers::{TransactionAnswer, code_in};
-use super::super::coordinators::transactions::Outcome;
-use super::super::dispatch::{Answer, Answered, Asked, check_lists};
-use crate::ids::{PartitionIndex, ProducerEpoch, ProducerId};
-use crate::metadata::Image;
-use crate::metadata::decide::is_internal;
-use crate::txn::{BUMPS_EPOCHS, Partitions, Producer};
-use crate::wire::messages::add_partitions_to_txn::{
+use klar_base::ids::{PartitionIndex, ProducerEpoch, ProducerId};
+use klar_state::metadata::Image;
+use klar_state::metadata::decide::is_internal;
+use klar_state::txn::{BUMPS_EPOCHS, Partitions, Producer};
+use klar_wire::messages::add_partitions_to_txn::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse,
     AddPartitionsToTxnResult, AddPartitionsToTxnTopic, AddPartitionsToTxnTopicResult,
     AddPartitionsToTxnTransaction,
 };
-use crate::wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, Reader};
+
+use super::super::Broker;
+use super::super::coordinators::transaction_answers::{TransactionAnswer, code_in};
+use super::super::coordinators::transactions::Outcome;
+use super::super::dispatch::{Answer, Answered, Asked, check_lists};
 
 /// First version that brokers ask, for several transactions.
-pub(in crate::broker) const BATCHED: i16 = 4;
+pub(crate) const BATCHED: i16 = 4;
 /// First version that knows PRODUCER_FENCED.
 const KNOWS_FENCED: i16 = 2;
 /// First version that knows TRANSACTION_ABORTABLE.

@@ -4,17 +4,18 @@
 //!
 //! Differs from Apache Kafka: nothing known.
 
+use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, TopicId};
+use klar_state::metadata::decide::{NewIsr, alter_partition};
+use klar_state::metadata::{LeaderRecovery, PartitionImage};
+use klar_wire::messages::alter_partition::{
+    AlterPartitionRequest, AlterPartitionResponse, PartitionData, PartitionResult, TopicResult,
+};
+use klar_wire::{ErrorCode, Reader};
+
 use super::super::Broker;
 use super::super::control::controller::NotDone;
 use super::super::dispatch::{Answer, Answered, Asked, check_lists};
 use super::{code_of, refusal_code};
-use crate::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, TopicId};
-use crate::metadata::decide::{NewIsr, alter_partition};
-use crate::metadata::{LeaderRecovery, PartitionImage};
-use crate::wire::messages::alter_partition::{
-    AlterPartitionRequest, AlterPartitionResponse, PartitionData, PartitionResult, TopicResult,
-};
-use crate::wire::{ErrorCode, Reader};
 
 /// First version with the members' broker epochs (KIP-903).
 const WITH_EPOCHS: i16 = 3;

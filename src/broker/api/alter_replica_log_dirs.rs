@@ -7,13 +7,14 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use super::super::Broker;
-use super::super::dispatch::{Answer, Answered, Asked, check_lists};
-use crate::wire::messages::alter_replica_log_dirs::{
+use klar_wire::messages::alter_replica_log_dirs::{
     AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult, AlterReplicaLogDirsRequest,
     AlterReplicaLogDirsResponse,
 };
-use crate::wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, Reader};
+
+use super::super::Broker;
+use super::super::dispatch::{Answer, Answered, Asked, check_lists};
 
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = AlterReplicaLogDirsRequest::decode(reader, asked.version)?;

@@ -6,23 +6,20 @@
 //! Differs from Apache Kafka: it advertises the feature levels that clients choose by, although klar does not answer
 //! requests for share groups and streams groups.
 
+use klar_wire::apis::{self, Api};
+use klar_wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
+use klar_wire::{ErrorCode, Reader};
+
 use super::super::Broker;
 use super::super::dispatch::{Answer, Answered, Asked};
 use super::ANSWERED;
-use crate::wire::apis::{self, Api};
-use crate::wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
-use crate::wire::{ErrorCode, Reader};
 
 /// First version that names the client's library.
 const NAMES_SOFTWARE: i16 = 3;
 /// Of a client that does not say which broker it expects.
 const NO_NODE: i32 = -1;
 
-pub(in crate::broker) fn answer(
-    broker: &mut Broker,
-    asked: &Asked,
-    reader: &mut Reader,
-) -> Answered {
+pub(crate) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = ApiVersionsRequest::decode(reader, asked.version)?;
     let mut response = body(broker, asked.version);
     let cluster = request.cluster_id.as_ref();
@@ -53,7 +50,7 @@ pub(in crate::broker) fn answer(
 }
 
 /// Answers a version this broker does not know.
-pub(in crate::broker) fn answer_unknown_version(broker: &mut Broker, asked: &Asked) -> Answered {
+pub(crate) fn answer_unknown_version(broker: &mut Broker, asked: &Asked) -> Answered {
     let response = body(broker, asked.version);
     let version = apis::api_versions_answer_version(asked.version);
     let parts = asked.reply(|writer| response.encode(writer, version))?;

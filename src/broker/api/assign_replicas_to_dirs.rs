@@ -5,17 +5,18 @@
 //! Differs from Apache Kafka: a broker has one log directory without an id, so replicas are only ever assigned to the
 //! directory that stands for a lost one.
 
+use klar_base::ids::{BrokerEpoch, BrokerId, PartitionIndex};
+use klar_state::metadata::decide::Refusal;
+use klar_wire::messages::assign_replicas_to_dirs::{
+    AssignReplicasToDirsRequest, AssignReplicasToDirsResponse, DirectoryResult, PartitionResult,
+    TopicData, TopicResult,
+};
+use klar_wire::{ErrorCode, Reader};
+
 use super::super::Broker;
 use super::super::dispatch::{Answer, Answered, Asked, check_lists};
 use super::super::replicas::lost::LOST_DIRECTORY;
 use super::{code_of, refusal_code};
-use crate::ids::{BrokerEpoch, BrokerId, PartitionIndex};
-use crate::metadata::decide::Refusal;
-use crate::wire::messages::assign_replicas_to_dirs::{
-    AssignReplicasToDirsRequest, AssignReplicasToDirsResponse, DirectoryResult, PartitionResult,
-    TopicData, TopicResult,
-};
-use crate::wire::{ErrorCode, Reader};
 
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = AssignReplicasToDirsRequest::decode(reader, asked.version)?;

@@ -5,23 +5,24 @@
 //! Differs from Apache Kafka: features and log directories are ignored; a broker whose connection is lost has only a
 //! third of its session timeout left to send a heartbeat.
 
+use klar_base::ids::{BrokerEpoch, BrokerId, IncarnationId, Offset};
+use klar_state::metadata::Endpoint;
+use klar_state::metadata::decide::{
+    Heartbeat, NewBroker, Refusal, check_broker_epoch, next_producer_ids,
+};
+use klar_wire::messages::allocate_producer_ids::{
+    AllocateProducerIdsRequest, AllocateProducerIdsResponse,
+};
+use klar_wire::messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
+use klar_wire::messages::broker_registration::{
+    BrokerRegistrationRequest, BrokerRegistrationResponse,
+};
+use klar_wire::{ErrorCode, Reader};
+
 use super::super::Broker;
 use super::super::control::controller::NotDone;
 use super::super::dispatch::{Answer, Answered, Asked, check_entries};
 use super::code_of;
-use crate::ids::{BrokerEpoch, BrokerId, IncarnationId, Offset};
-use crate::metadata::Endpoint;
-use crate::metadata::decide::{
-    Heartbeat, NewBroker, Refusal, check_broker_epoch, next_producer_ids,
-};
-use crate::wire::messages::allocate_producer_ids::{
-    AllocateProducerIdsRequest, AllocateProducerIdsResponse,
-};
-use crate::wire::messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
-use crate::wire::messages::broker_registration::{
-    BrokerRegistrationRequest, BrokerRegistrationResponse,
-};
-use crate::wire::{ErrorCode, Reader};
 
 pub(super) fn answer_registration(
     broker: &mut Broker,
@@ -35,7 +36,7 @@ pub(super) fn answer_registration(
         response.error_code = asked.code(ErrorCode::InconsistentClusterId);
     } else {
         let listeners = request.listeners.into_iter();
-        let endpoint = |listener: crate::wire::messages::broker_registration::Listener| Endpoint {
+        let endpoint = |listener: klar_wire::messages::broker_registration::Listener| Endpoint {
             name: listener.name,
             host: listener.host,
             port: listener.port,

@@ -5,18 +5,19 @@
 
 use std::collections::BTreeSet;
 
+use klar_state::metadata::QuotaEntity;
+use klar_state::metadata::decide::{QUOTA_ENTITIES, Refusal, alter_quotas};
+use klar_wire::messages::describe_client_quotas::{
+    ComponentData, DescribeClientQuotasRequest, DescribeClientQuotasResponse, EntityData,
+    EntryData, ValueData,
+};
+use klar_wire::messages::{alter_client_quotas, describe_client_quotas};
+use klar_wire::{ErrorCode, Reader};
+
 use super::super::Broker;
 use super::super::control::controller::NotDone;
 use super::super::dispatch::{Answer, Answered, Asked, check_lists};
 use super::code_of;
-use crate::metadata::QuotaEntity;
-use crate::metadata::decide::{QUOTA_ENTITIES, Refusal, alter_quotas};
-use crate::wire::messages::describe_client_quotas::{
-    ComponentData, DescribeClientQuotasRequest, DescribeClientQuotasResponse, EntityData,
-    EntryData, ValueData,
-};
-use crate::wire::messages::{alter_client_quotas, describe_client_quotas};
-use crate::wire::{ErrorCode, Reader};
 
 /// What a component of a filter accepts: this name, the default, or any.
 const EXACT: i8 = 0;

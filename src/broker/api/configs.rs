@@ -8,15 +8,18 @@
 
 use std::collections::BTreeMap;
 
+use klar_base::ids::BrokerId;
+use klar_state::metadata::decide::{
+    ConfigChange, ConfigOp, Refusal, alter_configs, replace_configs,
+};
+use klar_state::metadata::{Record, Resource};
+use klar_wire::messages::{alter_configs, incremental_alter_configs};
+use klar_wire::{ErrorCode, Reader};
+
 use super::super::Broker;
 use super::super::control::controller::NotDone;
 use super::super::dispatch::{Answer, Answered, Asked, check_entries};
 use super::code_of;
-use crate::ids::BrokerId;
-use crate::metadata::decide::{ConfigChange, ConfigOp, Refusal, alter_configs, replace_configs};
-use crate::metadata::{Record, Resource};
-use crate::wire::messages::{alter_configs, incremental_alter_configs};
-use crate::wire::{ErrorCode, Reader};
 
 /// What a resource's configurations shall become.
 enum Wish {

@@ -3,6 +3,14 @@
 //! Differs from Apache Kafka: what members own leaves out deleted topics; a request may name 10 groups twice, and
 //! further duplicates get INVALID_REQUEST.
 
+use klar_state::group::{ConsumerGroup, ConsumerMember, GroupKind, Partitions, Refusal, Shard};
+use klar_state::metadata::Image;
+use klar_wire::messages::consumer_group_describe::{
+    Assignment, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, DescribedGroup,
+    Member, TopicPartitions,
+};
+use klar_wire::{ErrorCode, Reader};
+
 use super::super::Broker;
 use super::super::coordinators::answers::{GroupAnswer, refusal_code};
 use super::super::coordinators::groups::{Named, NotHere};
@@ -10,13 +18,6 @@ use super::super::coordinators::waits::Gate;
 use super::super::dispatch::{Answer, Answered, Asked, check_entries};
 use super::OPERATIONS_NOT_ASKED;
 use super::describe_groups::GROUP_OPERATIONS;
-use crate::group::{ConsumerGroup, ConsumerMember, GroupKind, Partitions, Refusal, Shard};
-use crate::metadata::Image;
-use crate::wire::messages::consumer_group_describe::{
-    Assignment, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, DescribedGroup,
-    Member, TopicPartitions,
-};
-use crate::wire::{ErrorCode, Reader};
 
 /// What a member speaks.
 const CLASSIC_MEMBER: i8 = 0;

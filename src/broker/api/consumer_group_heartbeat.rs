@@ -10,15 +10,16 @@
 //! them. The metadata of all members of a group takes at most 8 MiB (GROUP_MAX_SIZE_REACHED). Of assignors with equally
 //! many votes, the first in `group.consumer.assignors` is used.
 
+use klar_state::group::{ConsumerHeard, Partitions, Refusal, Reply};
+use klar_wire::Reader;
+use klar_wire::messages::consumer_group_heartbeat::{
+    Assignment, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, TopicPartitions,
+};
+
 use super::super::Broker;
 use super::super::coordinators::answers::{GroupAnswer, refusal_code};
 use super::super::coordinators::groups::NotHere;
 use super::super::dispatch::{Answer, Answered, Asked, check_entries, check_lists};
-use crate::group::{ConsumerHeard, Partitions, Refusal, Reply};
-use crate::wire::Reader;
-use crate::wire::messages::consumer_group_heartbeat::{
-    Assignment, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, TopicPartitions,
-};
 
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = ConsumerGroupHeartbeatRequest::decode(reader, asked.version)?;

@@ -6,17 +6,18 @@
 
 use std::collections::BTreeMap;
 
+use klar_base::ids::BrokerId;
+use klar_state::metadata::decide::{MorePartitions, Refusal, add_partitions};
+use klar_wire::messages::create_partitions::{
+    CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic,
+    CreatePartitionsTopicResult,
+};
+use klar_wire::{ErrorCode, Reader};
+
 use super::super::Broker;
 use super::super::control::controller::NotDone;
 use super::super::dispatch::{Answered, Asked, check_entries};
 use super::{check_in_time, code_of, say_late, spread_timeout_ms};
-use crate::ids::BrokerId;
-use crate::metadata::decide::{MorePartitions, Refusal, add_partitions};
-use crate::wire::messages::create_partitions::{
-    CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic,
-    CreatePartitionsTopicResult,
-};
-use crate::wire::{ErrorCode, Reader};
 
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = CreatePartitionsRequest::decode(reader, asked.version)?;

@@ -9,19 +9,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use klar_base::ids::BrokerId;
+use klar_state::metadata::decide::{NewTopic, Refusal, create_topic};
+use klar_state::metadata::{EffectiveConfig, Record, configs::TopicRow};
+use klar_wire::messages::create_topics::{
+    CreatableTopic, CreatableTopicConfigs, CreatableTopicResult, CreateTopicsRequest,
+    CreateTopicsResponse,
+};
+use klar_wire::{ErrorCode, Reader};
+
 use super::super::Broker;
 use super::super::control::controller::NotDone;
 use super::super::dispatch::{Answered, Asked, check_entries};
 use super::describe_configs::held_by_cluster;
 use super::{check_in_time, code_of, say_late, spread_timeout_ms};
-use crate::ids::BrokerId;
-use crate::metadata::decide::{NewTopic, Refusal, create_topic};
-use crate::metadata::{EffectiveConfig, Record, configs::TopicRow};
-use crate::wire::messages::create_topics::{
-    CreatableTopic, CreatableTopicConfigs, CreatableTopicResult, CreateTopicsRequest,
-    CreateTopicsResponse,
-};
-use crate::wire::{ErrorCode, Reader};
 
 /// An answer about one topic lists its configurations, so it counts for this many entries.
 const WEIGHT: usize = 10;

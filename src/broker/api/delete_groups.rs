@@ -4,16 +4,17 @@
 
 use std::collections::BTreeSet;
 
+use klar_state::group::{Refusal, Reply};
+use klar_wire::Reader;
+use klar_wire::messages::delete_groups::{
+    DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse,
+};
+
 use super::super::Broker;
 use super::super::coordinators::answers::{GroupAnswer, code_of};
 use super::super::coordinators::groups::NotHere;
 use super::super::coordinators::waits::Gate;
 use super::super::dispatch::{Answer, Answered, Asked, check_entries};
-use crate::group::{Refusal, Reply};
-use crate::wire::Reader;
-use crate::wire::messages::delete_groups::{
-    DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse,
-};
 
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let mut request = DeleteGroupsRequest::decode(reader, asked.version)?;

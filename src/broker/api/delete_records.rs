@@ -8,31 +8,32 @@
 
 use std::collections::BTreeMap;
 
+use klar_base::ids::{ConnectionId, Offset, PartitionIndex};
+use klar_inspect::EventKind;
+use klar_state::metadata::decide::is_internal;
+use klar_wire::messages::delete_records::{
+    DeleteRecordsPartitionResult, DeleteRecordsRequest, DeleteRecordsResponse,
+    DeleteRecordsTopicResult,
+};
+use klar_wire::{ErrorCode, Reader};
+
 use super::super::Broker;
 use super::super::dispatch::{Answer, Answered, Asked, check_lists};
 use super::super::parked::Waiting;
 use super::super::replicas::partition::{PartitionKey, Role};
 use super::super::replicas::roles::partition_of;
-use crate::ids::{ConnectionId, Offset, PartitionIndex};
-use crate::inspect::EventKind;
-use crate::metadata::decide::is_internal;
-use crate::wire::messages::delete_records::{
-    DeleteRecordsPartitionResult, DeleteRecordsRequest, DeleteRecordsResponse,
-    DeleteRecordsTopicResult,
-};
-use crate::wire::{ErrorCode, Reader};
 
 /// Everything below the high watermark.
 const ALL: i64 = -1;
 
 /// Records that are deleted here, and whose deletion other replicas have not taken over yet.
 #[derive(Debug)]
-pub(in crate::broker) struct DeletionWait {
+pub(crate) struct DeletionWait {
     asked: Asked,
     /// By topic and partition.
     done: BTreeMap<(String, i32), Done>,
     /// The partitions that wake it.
-    pub(in crate::broker) waits_at: Vec<PartitionKey>,
+    pub(crate) waits_at: Vec<PartitionKey>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -203,7 +204,7 @@ impl Broker {
     }
 
     /// Looks again at a deletion that waits for other replicas.
-    pub(in crate::broker) fn retry_deletion(&mut self, connection: ConnectionId) {
+    pub(crate) fn retry_deletion(&mut self, connection: ConnectionId) {
         let Some(Waiting::Deletion(wait)) = self.parked.get(connection) else {
             return;
         };
@@ -225,7 +226,7 @@ impl Broker {
     }
 
     /// Answers a deletion that waited for other replicas as long as it may.
-    pub(in crate::broker) fn time_deletion_out(&mut self, connection: ConnectionId) {
+    pub(crate) fn time_deletion_out(&mut self, connection: ConnectionId) {
         self.retry_deletion(connection);
         self.end_deletion(connection);
     }
@@ -243,11 +244,7 @@ impl Broker {
     }
 
     /// Removes a deletion from the waiters of its partitions.
-    pub(in crate::broker) fn forget_deletion(
-        &mut self,
-        connection: ConnectionId,
-        wait: &DeletionWait,
-    ) {
+    pub(crate) fn forget_deletion(&mut self, connection: ConnectionId, wait: &DeletionWait) {
         for key in &wait.waits_at {
             if let Some(partition) = partition_of(&mut self.replicas.topics, *key) {
                 partition.ack_waiters.remove(&connection);

@@ -7,16 +7,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use klar_base::ids::TopicId;
+use klar_state::metadata::decide::{Refusal, delete_topic};
+use klar_wire::messages::delete_topics::{
+    DeletableTopicResult, DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
+};
+use klar_wire::{ErrorCode, Reader};
+
 use super::super::Broker;
 use super::super::control::controller::NotDone;
 use super::super::dispatch::{Answer, Answered, Asked, check_entries};
 use super::{check_in_time, code_of};
-use crate::ids::TopicId;
-use crate::metadata::decide::{Refusal, delete_topic};
-use crate::wire::messages::delete_topics::{
-    DeletableTopicResult, DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
-};
-use crate::wire::{ErrorCode, Reader};
 
 /// First version that names topics in a struct, by name or id.
 const STATES: i16 = 6;

@@ -4,13 +4,14 @@
 //!
 //! Differs from Apache Kafka: only broker endpoints can be described.
 
+use klar_wire::messages::describe_cluster::{
+    DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
+};
+use klar_wire::{ErrorCode, Reader};
+
 use super::super::Broker;
 use super::super::dispatch::{Answer, Answered, Asked};
 use super::{CLUSTER_OPERATIONS, OPERATIONS_NOT_ASKED};
-use crate::wire::messages::describe_cluster::{
-    DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
-};
-use crate::wire::{ErrorCode, Reader};
 
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;

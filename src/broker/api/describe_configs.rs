@@ -6,20 +6,21 @@
 
 use std::collections::BTreeSet;
 
+use klar_state::metadata::configs::{BROKER_ROWS, BrokerRow, Change, ConfigType, broker_row};
+use klar_state::metadata::decide::{Refusal, check_topic_name};
+use klar_state::metadata::group_configs::{GROUP_ROWS, METRICS_ROWS};
+use klar_state::metadata::ignored_configs::{IGNORED_ROWS, is_internal};
+use klar_state::metadata::{ConfigSource, EffectiveConfig, Resource, Step};
+use klar_wire::messages::describe_configs::{
+    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
+    DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym,
+};
+use klar_wire::{ErrorCode, Reader};
+
 use super::super::Broker;
 use super::super::dispatch::{Answer, Answered, Asked, check_entries};
 use super::configs::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
 use super::refusal_code;
-use crate::metadata::configs::{BROKER_ROWS, BrokerRow, Change, ConfigType, broker_row};
-use crate::metadata::decide::{Refusal, check_topic_name};
-use crate::metadata::group_configs::{GROUP_ROWS, METRICS_ROWS};
-use crate::metadata::ignored_configs::{IGNORED_ROWS, is_internal};
-use crate::metadata::{ConfigSource, EffectiveConfig, Resource, Step};
-use crate::wire::messages::describe_configs::{
-    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
-    DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym,
-};
-use crate::wire::{ErrorCode, Reader};
 
 /// An answer about one resource lists its configurations, so it counts for this many entries.
 const WEIGHT: usize = 10;

@@ -5,15 +5,16 @@
 //!
 //! Differs from Apache Kafka: a request may name 10 groups twice; further duplicates get INVALID_REQUEST.
 
+use klar_wire::messages::describe_groups::{
+    DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup, DescribedGroupMember,
+};
+use klar_wire::{ErrorCode, Reader};
+
 use super::super::Broker;
 use super::super::coordinators::answers::refusal_code;
 use super::super::coordinators::groups::{Named, NotHere};
 use super::super::dispatch::{Answer, Answered, Asked, check_entries};
 use super::OPERATIONS_NOT_ASKED;
-use crate::wire::messages::describe_groups::{
-    DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup, DescribedGroupMember,
-};
-use crate::wire::{ErrorCode, Reader};
 
 /// First version in which an unknown group is an error.
 const UNKNOWN_IS_ERROR: i16 = 6;

@@ -2,14 +2,15 @@
 //!
 //! Differs from Apache Kafka: there is one directory; a follower's lag is counted from the high watermark it knows.
 
-use super::super::Broker;
-use super::super::dispatch::{Answer, Answered, Asked, check_lists};
-use super::named_partitions;
-use crate::wire::Reader;
-use crate::wire::messages::describe_log_dirs::{
+use klar_wire::Reader;
+use klar_wire::messages::describe_log_dirs::{
     DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse,
     DescribeLogDirsResult, DescribeLogDirsTopic,
 };
+
+use super::super::Broker;
+use super::super::dispatch::{Answer, Answered, Asked, check_lists};
+use super::named_partitions;
 
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = DescribeLogDirsRequest::decode(reader, asked.version)?;

@@ -6,15 +6,16 @@
 
 use std::collections::BTreeSet;
 
-use super::super::Broker;
-use super::super::dispatch::{Answer, Answered, Asked, check_lists};
-use crate::ids::{Offset, ProducerId};
-use crate::storage::ProducerEntry;
-use crate::wire::messages::describe_producers::{
+use klar_base::ids::{Offset, ProducerId};
+use klar_storage::ProducerEntry;
+use klar_wire::messages::describe_producers::{
     DescribeProducersRequest, DescribeProducersResponse, PartitionResponse, ProducerState,
     TopicResponse,
 };
-use crate::wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, Reader};
+
+use super::super::Broker;
+use super::super::dispatch::{Answer, Answered, Asked, check_lists};
 
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = DescribeProducersRequest::decode(reader, asked.version)?;

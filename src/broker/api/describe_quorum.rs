@@ -5,15 +5,16 @@
 //!
 //! Differs from Apache Kafka: directory ids are zero; endpoints are those of registered brokers.
 
-use super::super::Broker;
-use super::super::dispatch::{Answer, Answered, Asked, check_entries};
-use crate::ids::{Offset, Time};
-use crate::quorum::{METADATA_TOPIC, QuorumView, ReplicaView};
-use crate::wire::messages::describe_quorum::{
+use klar_base::ids::{Offset, Time};
+use klar_state::quorum::{METADATA_TOPIC, QuorumView, ReplicaView};
+use klar_wire::messages::describe_quorum::{
     DescribeQuorumRequest, DescribeQuorumResponse, Listener, Node, PartitionData, PartitionResult,
     ReplicaState, TopicData, TopicResult,
 };
-use crate::wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, Reader};
+
+use super::super::Broker;
+use super::super::dispatch::{Answer, Answered, Asked, check_entries};
 
 /// First version that tells where voters are.
 const WITH_NODES: i16 = 2;
@@ -93,7 +94,7 @@ impl Broker {
     fn quorum_nodes(&self, view: &QuorumView) -> Vec<Node> {
         let known = view.voters.iter().chain(&view.observers);
         let known = known.filter_map(|replica| self.node.image.broker(replica.id));
-        let node = |broker: &crate::metadata::BrokerImage| Node {
+        let node = |broker: &klar_state::metadata::BrokerImage| Node {
             node_id: broker.id.0,
             listeners: broker
                 .endpoints

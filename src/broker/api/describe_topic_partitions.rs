@@ -3,18 +3,19 @@
 //! Differs from Apache Kafka: an empty topic name is refused by itself; there it makes the whole request fail with
 //! UNKNOWN_SERVER_ERROR.
 
-use super::super::Broker;
-use super::super::dispatch::{Answer, Answered, Asked, check_entries};
-use super::{TOPIC_OPERATIONS, refusal_code};
-use crate::ids::BrokerId;
-use crate::metadata::TopicImage;
-use crate::metadata::decide::{check_topic_name, is_internal};
-use crate::wire::messages::describe_topic_partitions as wire;
-use crate::wire::{ErrorCode, Reader};
+use klar_base::ids::BrokerId;
+use klar_state::metadata::TopicImage;
+use klar_state::metadata::decide::{check_topic_name, is_internal};
+use klar_wire::messages::describe_topic_partitions as wire;
+use klar_wire::{ErrorCode, Reader};
 use wire::{
     Cursor, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
     DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic, TopicRequest,
 };
+
+use super::super::Broker;
+use super::super::dispatch::{Answer, Answered, Asked, check_entries};
+use super::{TOPIC_OPERATIONS, refusal_code};
 
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = DescribeTopicPartitionsRequest::decode(reader, asked.version)?;

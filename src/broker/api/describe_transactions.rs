@@ -2,15 +2,16 @@
 //!
 //! Differs from Apache Kafka: a request may name 10 ids twice; further duplicates get INVALID_REQUEST.
 
+use klar_state::txn::{Refusal, Transaction};
+use klar_wire::messages::describe_transactions::{
+    DescribeTransactionsRequest, DescribeTransactionsResponse, TopicData, TransactionState,
+};
+use klar_wire::{ErrorCode, Reader};
+
 use super::super::Broker;
 use super::super::coordinators::groups::Named;
 use super::super::coordinators::transaction_answers::TransactionAnswer;
 use super::super::dispatch::{Answer, Answered, Asked, check_entries};
-use crate::txn::{Refusal, Transaction};
-use crate::wire::messages::describe_transactions::{
-    DescribeTransactionsRequest, DescribeTransactionsResponse, TopicData, TransactionState,
-};
-use crate::wire::{ErrorCode, Reader};
 
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = DescribeTransactionsRequest::decode(reader, asked.version)?;

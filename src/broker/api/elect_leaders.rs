@@ -5,17 +5,18 @@
 //!
 //! Differs from Apache Kafka: the answer leaves once the elections are committed, however long the timeout is.
 
+use klar_base::ids::PartitionIndex;
+use klar_state::metadata::decide::{ElectionType, Refusal, elect_leader};
+use klar_wire::messages::elect_leaders::{
+    ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult,
+    TopicPartitions,
+};
+use klar_wire::{ErrorCode, Reader};
+
 use super::super::Broker;
 use super::super::control::controller::NotDone;
 use super::super::dispatch::{Answer, Answered, Asked, check_lists};
 use super::{check_in_time, code_of};
-use crate::ids::PartitionIndex;
-use crate::metadata::decide::{ElectionType, Refusal, elect_leader};
-use crate::wire::messages::elect_leaders::{
-    ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult,
-    TopicPartitions,
-};
-use crate::wire::{ErrorCode, Reader};
 
 /// First version with an error for the whole request.
 const WHOLE_ERROR: i16 = 1;

@@ -5,13 +5,14 @@
 //!
 //! Differs from Apache Kafka: a repeated request waits a moment for the markers before it gets CONCURRENT_TRANSACTIONS.
 
+use klar_base::ids::{ProducerEpoch, ProducerId};
+use klar_state::txn::{BUMPS_EPOCHS, Producer};
+use klar_wire::Reader;
+use klar_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
+
 use super::super::Broker;
 use super::super::coordinators::transaction_answers::{TransactionAnswer, code_in};
 use super::super::dispatch::{Answer, Answered, Asked};
-use crate::ids::{ProducerEpoch, ProducerId};
-use crate::txn::{BUMPS_EPOCHS, Producer};
-use crate::wire::Reader;
-use crate::wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
 
 /// First version whose producers get a new epoch.
 const NEW_EPOCH: i16 = 5;

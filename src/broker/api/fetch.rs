@@ -18,6 +18,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use klar_base::ids::{BrokerId, ConnectionId, LeaderEpoch, Offset, PartitionIndex, Time, TopicId};
+use klar_base::plants::{Plant, planted};
+use klar_inspect::Isolation;
+use klar_state::quorum::FetchAsked;
+use klar_storage::ConsumerRead;
+use klar_wire::messages::fetch::{
+    AbortedTransaction, EpochEndOffset, FetchRequest, FetchResponse, FetchableTopicResponse,
+    LeaderIdAndEpoch, NodeEndpoint, PartitionData,
+};
+use klar_wire::records::GapMarker;
+use klar_wire::{ErrorCode, Reader, RecordRanges};
+
 use super::super::Broker;
 use super::super::dispatch::{Answer, Answered, Asked, check_lists};
 use super::super::fetch_sessions::{self, Context, SessionError, Told, TopicRef, Wanted};
@@ -28,17 +40,6 @@ use super::fetch_log::read_log;
 use super::metadata::Reached;
 use super::replica_fetch::Replica;
 use super::{check_epoch, check_leads};
-use crate::ids::{BrokerId, ConnectionId, LeaderEpoch, Offset, PartitionIndex, Time, TopicId};
-use crate::inspect::Isolation;
-use crate::plants::{Plant, planted};
-use crate::quorum::FetchAsked;
-use crate::storage::{self, ConsumerRead};
-use crate::wire::messages::fetch::{
-    AbortedTransaction, EpochEndOffset, FetchRequest, FetchResponse, FetchableTopicResponse,
-    LeaderIdAndEpoch, NodeEndpoint, PartitionData,
-};
-use crate::wire::records::GapMarker;
-use crate::wire::{ErrorCode, Reader, RecordRanges};
 
 /// First version that names topics by id.
 const BY_ID: i16 = 13;
@@ -55,7 +56,7 @@ const READ_COMMITTED: i8 = 1;
 
 /// A fetch that waits for records.
 #[derive(Debug)]
-pub(in crate::broker) struct FetchWait {
+pub(crate) struct FetchWait {
     pub(super) asked: Asked,
     pub(super) context: Context,
     pub(super) wanted: Vec<Wanted>,
@@ -110,7 +111,7 @@ pub(super) struct Part {
     pub leader: Option<(BrokerId, LeaderEpoch)>,
     /// The answer has a list of aborted transactions.
     pub lists_aborted: bool,
-    pub aborted: Vec<storage::AbortedTransaction>,
+    pub aborted: Vec<klar_storage::AbortedTransaction>,
 }
 
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
@@ -462,11 +463,7 @@ impl Broker {
     }
 
     /// Undoes [`Broker::watch`].
-    pub(in crate::broker) fn stop_watching(
-        &mut self,
-        connection: ConnectionId,
-        watched: &[PartitionKey],
-    ) {
+    pub(crate) fn stop_watching(&mut self, connection: ConnectionId, watched: &[PartitionKey]) {
         for key in watched {
             if let Some(partition) = partition_of(&mut self.replicas.topics, *key) {
                 partition.watchers.remove(&connection);

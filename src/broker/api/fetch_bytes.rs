@@ -2,11 +2,12 @@
 //!
 //! Differs from Apache Kafka: nothing known.
 
+use klar_base::ids::Offset;
+use klar_wire::RecordRanges;
+
 use super::super::Broker;
 use super::super::fetch_sessions::Wanted;
 use super::fetch::Part;
-use crate::ids::Offset;
-use crate::wire::RecordRanges;
 
 impl Broker {
     /// Bytes that count towards `min_bytes`. Whole batches rarely fill what may be read of a partition: one that has
@@ -35,7 +36,7 @@ impl Broker {
 
 /// Where the last batch ends.
 fn end_of(records: &RecordRanges) -> Option<Offset> {
-    let batches = crate::wire::records::batches(records.pieces().last()?);
+    let batches = klar_wire::records::batches(records.pieces().last()?);
     batches
         .flatten()
         .last()

@@ -2,9 +2,10 @@
 //!
 //! Differs from Apache Kafka: nothing known.
 
+use klar_storage::{AbortedTransaction, ConsumerBatches, ConsumerRead, Disk, Log};
+use klar_wire::ErrorCode;
+
 use super::read_code;
-use crate::storage::{AbortedTransaction, ConsumerBatches, ConsumerRead, Disk, Log};
-use crate::wire::ErrorCode;
 
 /// The batches of one log, and the aborted transactions among them.
 pub(super) fn read_log(

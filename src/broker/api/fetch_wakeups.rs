@@ -8,13 +8,14 @@
 
 use std::collections::BTreeSet;
 
+use klar_base::ids::{ConnectionId, Time};
+
 use super::super::Broker;
 use super::super::parked::Waiting;
 use super::super::replicas::partition::PartitionKey;
 use super::super::replicas::roles::partition_of;
 use super::fetch::Part;
 use super::replica_fetch::Replica;
-use crate::ids::{ConnectionId, Time};
 
 impl Broker {
     /// Has followers that wait for a partition answered, because its log start moved.
@@ -32,7 +33,7 @@ impl Broker {
     }
 
     /// Counts what partitions have more of for the fetches that wait, and wakes those that have enough.
-    pub(in crate::broker) fn wake_fetches(&mut self, now: Time) {
+    pub(crate) fn wake_fetches(&mut self, now: Time) {
         let mut counted_anew = BTreeSet::new();
         let news = &mut self.replicas.news;
         for grown in news.grown.drain(..) {
@@ -81,7 +82,7 @@ impl Broker {
     }
 
     /// Reads again for a long poll that was woken, and answers it.
-    pub(in crate::broker) fn retry_fetch(&mut self, now: Time, id: ConnectionId) {
+    pub(crate) fn retry_fetch(&mut self, now: Time, id: ConnectionId) {
         if self.parked.fetch_mut(id).is_none() {
             return;
         }

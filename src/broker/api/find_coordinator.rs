@@ -7,13 +7,14 @@
 //! `offsets.topic.replication.factor` or `transaction.state.log.replication.factor`; share groups have no coordinator. A
 //! share group's key, which only brokers ask for, gets INVALID_REQUEST.
 
+use klar_wire::messages::find_coordinator::{
+    Coordinator, FindCoordinatorRequest, FindCoordinatorResponse,
+};
+use klar_wire::{ErrorCode, Reader};
+
 use super::super::Broker;
 use super::super::coordinators::finding::{GROUPS, TRANSACTIONS};
 use super::super::dispatch::{Answer, Answered, Asked, check_entries};
-use crate::wire::messages::find_coordinator::{
-    Coordinator, FindCoordinatorRequest, FindCoordinatorResponse,
-};
-use crate::wire::{ErrorCode, Reader};
 
 /// First version that asks for several keys at once.
 const BATCHED: i16 = 4;

@@ -3,13 +3,14 @@
 //! Differs from Apache Kafka: in a group of the new protocol, a classic member has to rejoin when topics it reads have
 //! changed, even if the group has no member of the new protocol that would notice.
 
+use klar_state::group::{Refusal, Reply};
+use klar_wire::Reader;
+use klar_wire::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
+
 use super::super::Broker;
 use super::super::coordinators::answers::{GroupAnswer, code_of};
 use super::super::coordinators::groups::NotHere;
 use super::super::dispatch::{Answer, Answered, Asked};
-use crate::group::{Refusal, Reply};
-use crate::wire::Reader;
-use crate::wire::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
 
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = HeartbeatRequest::decode(reader, asked.version)?;

@@ -9,6 +9,12 @@
 //!
 //! Differs from Apache Kafka: after a power loss, a transactional id skips the epochs that partitions have seen.
 
+use klar_base::ids::{ProducerEpoch, ProducerId, Time};
+use klar_state::metadata::decide::next_producer_ids;
+use klar_state::txn::{Init, Producer, Refusal};
+use klar_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use klar_wire::{ErrorCode, Reader};
+
 use super::super::Broker;
 use super::super::coordinators::epoch_recovery::EpochSafety;
 use super::super::coordinators::transaction_answers::{
@@ -17,11 +23,6 @@ use super::super::coordinators::transaction_answers::{
 use super::super::coordinators::transactions::transaction_config;
 use super::super::dispatch::{Answer, Answered, Asked};
 use super::code_of;
-use crate::ids::{ProducerEpoch, ProducerId, Time};
-use crate::metadata::decide::next_producer_ids;
-use crate::txn::{Init, Producer, Refusal};
-use crate::wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
-use crate::wire::{ErrorCode, Reader};
 
 const NONE: i64 = -1;
 /// First version that knows PRODUCER_FENCED.
@@ -39,7 +40,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
 }
 
 /// Answers with a fresh id.
-pub(in crate::broker) fn give(broker: &mut Broker, asked: &Asked) -> Answered {
+pub(crate) fn give(broker: &mut Broker, asked: &Asked) -> Answered {
     let result = broker.fresh_producer_id(asked);
     let given = result.is_ok();
     match respond(asked, result)? {
@@ -153,7 +154,7 @@ impl Broker {
     }
 
     /// Sees to it that there are producer ids here. Returns whether there are any yet: if not, they are asked for.
-    pub(in crate::broker) fn refill_producer_ids(&mut self, now: Time) -> bool {
+    pub(crate) fn refill_producer_ids(&mut self, now: Time) -> bool {
         if self.must_ask_for_ids() {
             self.control.wants_producer_ids = true;
         } else if self.control.producer_ids.is_empty() {

@@ -9,13 +9,14 @@
 //! protocol, a removed member that returns with its old id and partitions gets UNKNOWN_MEMBER_ID, so that it drops them
 //! before another member reads them.
 
+use klar_state::group::{Refusal, Reply};
+use klar_wire::Reader;
+use klar_wire::messages::join_group::JoinGroupRequest;
+
 use super::super::Broker;
 use super::super::coordinators::answers::answer_to;
 use super::super::coordinators::groups::NotHere;
 use super::super::dispatch::{Answer, Answered, Asked, check_entries};
-use crate::group::{Refusal, Reply};
-use crate::wire::Reader;
-use crate::wire::messages::join_group::JoinGroupRequest;
 
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = JoinGroupRequest::decode(reader, asked.version)?;

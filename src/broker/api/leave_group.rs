@@ -4,13 +4,14 @@
 //!
 //! Differs from Apache Kafka: in nothing.
 
+use klar_state::group::{Leaver, Refusal, Reply};
+use klar_wire::Reader;
+use klar_wire::messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse, MemberResponse};
+
 use super::super::Broker;
 use super::super::coordinators::answers::{GroupAnswer, code_of, refusal_code};
 use super::super::coordinators::groups::NotHere;
 use super::super::dispatch::{Answer, Answered, Asked, check_entries};
-use crate::group::{Leaver, Refusal, Reply};
-use crate::wire::Reader;
-use crate::wire::messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse, MemberResponse};
 
 /// First version that names several members.
 const BATCHED: i16 = 3;
@@ -64,7 +65,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     Ok(Answer::Parked)
 }
 
-fn leaver(member: crate::wire::messages::leave_group::MemberIdentity) -> Leaver {
+fn leaver(member: klar_wire::messages::leave_group::MemberIdentity) -> Leaver {
     Leaver {
         member_id: member.member_id,
         instance: member.group_instance_id,

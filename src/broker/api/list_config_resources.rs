@@ -4,14 +4,15 @@
 //!
 //! Differs from Apache Kafka: a broker has no loggers, so none is listed.
 
+use klar_state::metadata::Resource;
+use klar_wire::messages::list_config_resources::{
+    ConfigResource, ListConfigResourcesRequest, ListConfigResourcesResponse,
+};
+use klar_wire::{ErrorCode, Reader};
+
 use super::super::Broker;
 use super::super::dispatch::{Answer, Answered, Asked, check_entries};
 use super::configs::{BROKER, CLIENT_METRICS, GROUP, TOPIC};
-use crate::metadata::Resource;
-use crate::wire::messages::list_config_resources::{
-    ConfigResource, ListConfigResourcesRequest, ListConfigResourcesResponse,
-};
-use crate::wire::{ErrorCode, Reader};
 
 /// A broker's loggers.
 const LOGGERS: i8 = 8;

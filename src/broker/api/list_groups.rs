@@ -5,10 +5,11 @@
 //!
 //! Differs from Apache Kafka: in nothing.
 
+use klar_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
+use klar_wire::{ErrorCode, Reader};
+
 use super::super::Broker;
 use super::super::dispatch::{Answer, Answered, Asked, check_entries};
-use crate::wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
-use crate::wire::{ErrorCode, Reader};
 
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = ListGroupsRequest::decode(reader, asked.version)?;

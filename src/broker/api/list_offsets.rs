@@ -10,17 +10,18 @@
 
 use std::collections::BTreeMap;
 
+use klar_base::ids::{LeaderEpoch, Offset};
+use klar_storage::{Disk, LookBudget};
+use klar_wire::messages::list_offsets::{
+    ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
+    ListOffsetsTopicResponse,
+};
+use klar_wire::{ErrorCode, Reader};
+
 use super::super::Broker;
 use super::super::dispatch::{Answer, Answered, Asked, check_lists};
 use super::super::replicas::partition::{Partition, Role};
 use super::{check_epoch, check_leads, read_code};
-use crate::ids::{LeaderEpoch, Offset};
-use crate::storage::{Disk, LookBudget};
-use crate::wire::messages::list_offsets::{
-    ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
-    ListOffsetsTopicResponse,
-};
-use crate::wire::{ErrorCode, Reader};
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
@@ -196,11 +197,12 @@ mod tests {
     use std::path::Path;
     use std::sync::Arc;
 
+    use klar_base::ids::{BrokerEpoch, BrokerId, Time};
+    use klar_replica::{Assignment, Leader, LeaderConfig};
+    use klar_storage::{Log, LogConfig, MemoryDisk, Opening};
+    use klar_wire::records::BatchBuilder;
+
     use super::*;
-    use crate::ids::{BrokerEpoch, BrokerId, Time};
-    use crate::replica::{Assignment, Leader, LeaderConfig};
-    use crate::storage::{Log, LogConfig, MemoryDisk, Opening};
-    use crate::wire::records::BatchBuilder;
 
     const NOW: Time = Time(0);
 

@@ -5,15 +5,15 @@
 //!
 //! Differs from Apache Kafka: in nothing.
 
-use super::super::Broker;
-use super::super::dispatch::{Answer, Answered, Asked, check_entries};
-use crate::group::TopicPattern;
-use crate::inspect;
-use crate::txn::Transaction;
-use crate::wire::messages::list_transactions::{
+use klar_state::group::TopicPattern;
+use klar_state::txn::Transaction;
+use klar_wire::messages::list_transactions::{
     ListTransactionsRequest, ListTransactionsResponse, TransactionState,
 };
-use crate::wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, Reader};
+
+use super::super::Broker;
+use super::super::dispatch::{Answer, Answered, Asked, check_entries};
 
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = ListTransactionsRequest::decode(reader, asked.version)?;
@@ -70,7 +70,7 @@ impl Broker {
             }
         }
         let is_state = |name: &&String| {
-            let mut all = inspect::TransactionState::ALL.iter();
+            let mut all = klar_inspect::TransactionState::ALL.iter();
             all.any(|state| state.name() == **name)
         };
         let unknown = states.iter().filter(|name| !is_state(name));

@@ -13,18 +13,21 @@
 
 use std::collections::BTreeSet;
 
-use super::super::dispatch::{Answer, Answered, Asked, check_entries};
-use super::super::{Broker, address};
-use super::{CLUSTER_OPERATIONS, OPERATIONS_NOT_ASKED, TOPIC_OPERATIONS, code_of};
-use crate::ids::{BrokerId, ConnectionId, TopicId};
-use crate::inspect::EventKind;
-use crate::metadata::decide::{NewTopic, Refusal, check_topic_name, create_topic, is_internal};
-use crate::metadata::{BrokerImage, PartitionImage, TopicImage};
-use crate::wire::messages::metadata::{
+use klar_base::ids::{BrokerId, ConnectionId, TopicId};
+use klar_inspect::EventKind;
+use klar_state::metadata::decide::{
+    NewTopic, Refusal, check_topic_name, create_topic, is_internal,
+};
+use klar_state::metadata::{BrokerImage, PartitionImage, TopicImage};
+use klar_wire::messages::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseBroker,
     MetadataResponsePartition, MetadataResponseTopic,
 };
-use crate::wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, Reader};
+
+use super::super::dispatch::{Answer, Answered, Asked, check_entries};
+use super::super::{Broker, address};
+use super::{CLUSTER_OPERATIONS, OPERATIONS_NOT_ASKED, TOPIC_OPERATIONS, code_of};
 
 /// Topics a cluster may have for more to be made because somebody asked for their metadata. The header above says it,
 /// too.
@@ -37,7 +40,7 @@ const BY_ID: i16 = 12;
 const SAYS_AUTO_CREATE: i16 = 4;
 
 /// One broker, and where a client reaches it.
-pub(in crate::broker) struct Reached {
+pub(crate) struct Reached {
     pub id: BrokerId,
     pub host: String,
     pub port: i32,
@@ -126,7 +129,7 @@ fn refuse(asked: &Asked, request: MetadataRequest) -> Answered {
 impl Broker {
     /// The registered brokers, with where this client reaches them through the listener that it used. All run in one
     /// machine, so without another address the others are where the client found this one, at their own ports.
-    pub(in crate::broker) fn brokers_for(&self, connection: ConnectionId) -> Vec<Reached> {
+    pub(crate) fn brokers_for(&self, connection: ConnectionId) -> Vec<Reached> {
         let config = &self.node.config;
         let asker = self.connections.get(connection);
         let local = asker.map_or(config.between_brokers().address, |asker| asker.facts.local);
@@ -305,7 +308,7 @@ impl Broker {
     }
 
     /// An id no topic has: neither all zeros nor one of Kafka's reserved first hundred.
-    pub(in crate::broker) fn fresh_topic_id(&mut self) -> TopicId {
+    pub(crate) fn fresh_topic_id(&mut self) -> TopicId {
         use rand::Rng as _;
         loop {
             let mut bytes: [u8; 16] = self.node.random.random();

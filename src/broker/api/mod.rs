@@ -63,15 +63,16 @@ pub(super) mod write_txn_markers;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use klar_base::ids::LeaderEpoch;
+use klar_state::metadata::decide::Refusal;
+use klar_storage::{AppendError, ReadError};
+use klar_wire::apis::api;
+use klar_wire::{ApiKey, ErrorCode, Reader};
+
 use super::Broker;
 use super::control::controller::NotDone;
 use super::dispatch::{Answered, Asked};
 use super::replicas::partition::Partition;
-use crate::ids::LeaderEpoch;
-use crate::metadata::decide::Refusal;
-use crate::storage::{AppendError, ReadError};
-use crate::wire::apis::api;
-use crate::wire::{ApiKey, ErrorCode, Reader};
 
 /// One API this broker answers, in all versions the wire has of it.
 pub(super) struct Row {

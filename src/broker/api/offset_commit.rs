@@ -5,20 +5,21 @@
 //!
 //! Differs from Apache Kafka: in nothing.
 
+use klar_base::ids::{LeaderEpoch, Offset, PartitionIndex};
+use klar_state::group::{CommitAs, CommitOne, Refusal, Reply};
+use klar_state::metadata::TopicImage;
+use klar_wire::messages::offset_commit::{
+    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitResponse,
+    OffsetCommitResponsePartition, OffsetCommitResponseTopic,
+};
+use klar_wire::{ErrorCode, Reader};
+
 use super::super::Broker;
 use super::super::coordinators::answers::{GroupAnswer, code_of};
 use super::super::coordinators::groups::NotHere;
 use super::super::coordinators::waits::Gate;
 use super::super::dispatch::{Answer, Answered, Asked, check_lists};
 use super::{joined, some_unknown};
-use crate::group::{CommitAs, CommitOne, Refusal, Reply};
-use crate::ids::{LeaderEpoch, Offset, PartitionIndex};
-use crate::metadata::TopicImage;
-use crate::wire::messages::offset_commit::{
-    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitResponse,
-    OffsetCommitResponsePartition, OffsetCommitResponseTopic,
-};
-use crate::wire::{ErrorCode, Reader};
 
 /// First version in which members of the new protocol commit with their member epoch.
 const MEMBER_EPOCHS: i16 = 9;
@@ -152,7 +153,7 @@ fn commit_of(by_id: bool, image: &TopicImage, one: &OffsetCommitRequestPartition
         topic_id: if by_id {
             image.id
         } else {
-            crate::ids::TopicId::ZERO
+            klar_base::ids::TopicId::ZERO
         },
         partition: one.partition_index,
         offset: Offset(one.committed_offset),

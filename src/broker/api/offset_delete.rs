@@ -2,18 +2,19 @@
 //!
 //! Differs from Apache Kafka: in nothing.
 
+use klar_base::ids::PartitionIndex;
+use klar_state::group::{Refusal, Reply};
+use klar_wire::messages::offset_delete::{
+    OffsetDeleteRequest, OffsetDeleteResponse, OffsetDeleteResponsePartition,
+    OffsetDeleteResponseTopic,
+};
+use klar_wire::{ErrorCode, Reader};
+
 use super::super::Broker;
 use super::super::coordinators::answers::{GroupAnswer, code_of, refusal_code};
 use super::super::coordinators::groups::NotHere;
 use super::super::dispatch::{Answer, Answered, Asked, check_lists};
 use super::{joined, some_unknown};
-use crate::group::{Refusal, Reply};
-use crate::ids::PartitionIndex;
-use crate::wire::messages::offset_delete::{
-    OffsetDeleteRequest, OffsetDeleteResponse, OffsetDeleteResponsePartition,
-    OffsetDeleteResponseTopic,
-};
-use crate::wire::{ErrorCode, Reader};
 
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = OffsetDeleteRequest::decode(reader, asked.version)?;

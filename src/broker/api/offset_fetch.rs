@@ -7,19 +7,20 @@
 //! Differs from Apache Kafka: a request may name 10 groups twice, and in each group 10 partitions with metadata; further
 //! duplicates get INVALID_REQUEST.
 
+use klar_base::ids::{Offset, TopicId};
+use klar_state::group::{Committed, Refusal};
+use klar_wire::messages::offset_fetch::{
+    OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics, OffsetFetchResponse,
+    OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
+    OffsetFetchResponseTopic, OffsetFetchResponseTopics,
+};
+use klar_wire::{ErrorCode, Reader};
+
 use super::super::Broker;
 use super::super::coordinators::answers::{GroupAnswer, refusal_code};
 use super::super::coordinators::groups::{Named, NotHere};
 use super::super::coordinators::waits::Gate;
 use super::super::dispatch::{Answer, Answered, Asked, check_lists};
-use crate::group::{Committed, Refusal};
-use crate::ids::{Offset, TopicId};
-use crate::wire::messages::offset_fetch::{
-    OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics, OffsetFetchResponse,
-    OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
-    OffsetFetchResponseTopic, OffsetFetchResponseTopics,
-};
-use crate::wire::{ErrorCode, Reader};
 
 /// First version that asks for several groups.
 const BATCHED: i16 = 8;
@@ -82,7 +83,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
 
 /// A request of old as one that asks for one group.
 fn single(request: OffsetFetchRequest) -> OffsetFetchRequestGroup {
-    let topic = |topic: crate::wire::messages::offset_fetch::OffsetFetchRequestTopic| {
+    let topic = |topic: klar_wire::messages::offset_fetch::OffsetFetchRequestTopic| {
         OffsetFetchRequestTopics {
             name: topic.name,
             partition_indexes: topic.partition_indexes,
@@ -141,7 +142,7 @@ fn unbatched(
 }
 
 /// Says of an answer of old that it did not come to be.
-pub(in crate::broker) fn fail(response: &mut OffsetFetchResponse, code: i16) {
+pub(crate) fn fail(response: &mut OffsetFetchResponse, code: i16) {
     response.error_code = code;
     let topics = response.topics.iter_mut();
     for partition in topics.flat_map(|topic| &mut topic.partitions) {

@@ -2,15 +2,16 @@
 //!
 //! Differs from Apache Kafka: the replica id is ignored.
 
-use super::super::Broker;
-use super::super::dispatch::{Answer, Answered, Asked, check_lists};
-use super::{check_epoch, check_leads};
-use crate::ids::{LeaderEpoch, Offset};
-use crate::wire::messages::offset_for_leader_epoch::{
+use klar_base::ids::{LeaderEpoch, Offset};
+use klar_wire::messages::offset_for_leader_epoch::{
     EpochEndOffset, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
     OffsetForLeaderPartition, OffsetForLeaderTopicResult,
 };
-use crate::wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, Reader};
+
+use super::super::Broker;
+use super::super::dispatch::{Answer, Answered, Asked, check_lists};
+use super::{check_epoch, check_leads};
 
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = OffsetForLeaderEpochRequest::decode(reader, asked.version)?;

@@ -18,6 +18,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use klar_base::ids::{ConnectionId, LeaderEpoch, Offset, PartitionIndex, Time, TopicId};
+use klar_base::plants::{Plant, planted};
+use klar_state::metadata::TopicSettings;
+use klar_state::metadata::decide::is_internal;
+use klar_storage::{COPIED_BYTES, Log};
+use klar_wire::messages::produce::{
+    LeaderIdAndEpoch, NodeEndpoint, PartitionProduceData, PartitionProduceResponse, ProduceRequest,
+    ProduceResponse, TopicProduceData, TopicProduceResponse,
+};
+use klar_wire::records::{
+    CheckBudget, Codec, ProducedRules, only_batch, repacked, validate_within, with_latest_timestamp,
+};
+use klar_wire::{ErrorCode, Reader};
 
 use super::super::Broker;
 use super::super::dispatch::{Answer, Answered, Asked, check_lists};
@@ -27,19 +40,6 @@ use super::super::replicas::partition::{PartitionKey, Role};
 use super::append_code;
 use super::produce_refused::Refused;
 use super::produce_transactional::transaction_of;
-use crate::ids::{ConnectionId, LeaderEpoch, Offset, PartitionIndex, Time, TopicId};
-use crate::metadata::TopicSettings;
-use crate::metadata::decide::is_internal;
-use crate::plants::{Plant, planted};
-use crate::storage::{COPIED_BYTES, Log};
-use crate::wire::messages::produce::{
-    LeaderIdAndEpoch, NodeEndpoint, PartitionProduceData, PartitionProduceResponse, ProduceRequest,
-    ProduceResponse, TopicProduceData, TopicProduceResponse,
-};
-use crate::wire::records::{
-    CheckBudget, Codec, ProducedRules, only_batch, repacked, validate_within, with_latest_timestamp,
-};
-use crate::wire::{ErrorCode, Reader};
 
 /// First version that names topics by id.
 const BY_ID: i16 = 13;
@@ -52,7 +52,7 @@ const SAYS_LEADER: i16 = 10;
 
 /// A produce whose records are in the log and whose answer waits for the sync or for replicas.
 #[derive(Debug)]
-pub(in crate::broker) struct ProduceWait {
+pub(crate) struct ProduceWait {
     pub(super) asked: Asked,
     pub(super) acks: i16,
     pub(super) response: ProduceResponse,
@@ -61,7 +61,7 @@ pub(in crate::broker) struct ProduceWait {
     /// When it stops waiting for replicas.
     pub(super) deadline: Option<Time>,
     /// The partitions that wake it.
-    pub(in crate::broker) waits_at: Vec<PartitionKey>,
+    pub(crate) waits_at: Vec<PartitionKey>,
 }
 
 /// Records that all in-sync replicas must have.
@@ -455,7 +455,7 @@ impl Broker {
     }
 
     /// Answers a produce whose sync is over. If it failed, nothing says whether the records survive.
-    pub(in crate::broker) fn answer_produce(
+    pub(crate) fn answer_produce(
         &mut self,
         connection: ConnectionId,
         mut wait: ProduceWait,

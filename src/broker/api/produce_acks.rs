@@ -6,17 +6,18 @@
 //!
 //! Differs from Apache Kafka: with durability `batch` a replica counts only with what it has synced.
 
+use klar_base::ids::{ConnectionId, LeaderEpoch, Offset};
+use klar_replica::Acked;
+use klar_storage::Log;
+use klar_wire::ErrorCode;
+use klar_wire::messages::produce::ProduceResponse;
+
 use super::super::Broker;
 use super::super::dispatch::{Answer, Answered, Asked};
 use super::super::parked::Waiting;
 use super::super::replicas::partition::{PartitionKey, Role};
 use super::super::replicas::roles::partition_of;
 use super::produce::ProduceWait;
-use crate::ids::{ConnectionId, LeaderEpoch, Offset};
-use crate::replica::Acked;
-use crate::storage::Log;
-use crate::wire::ErrorCode;
-use crate::wire::messages::produce::ProduceResponse;
 
 impl Broker {
     /// Answers a produce when its replicas have it, or has it wait for them.
@@ -76,7 +77,7 @@ impl Broker {
     }
 
     /// Looks again at a produce that waits for replicas.
-    pub(in crate::broker) fn retry_produce(&mut self, connection: ConnectionId) {
+    pub(crate) fn retry_produce(&mut self, connection: ConnectionId) {
         let waits = self.parked.produce(connection);
         if waits.is_none_or(|wait| wait.pending.is_empty()) {
             return;
@@ -96,7 +97,7 @@ impl Broker {
     }
 
     /// Answers a produce that waited for replicas as long as it may.
-    pub(in crate::broker) fn time_produce_out(&mut self, connection: ConnectionId) {
+    pub(crate) fn time_produce_out(&mut self, connection: ConnectionId) {
         let Some(Waiting::Produce(mut wait)) = self.parked.take(connection) else {
             return;
         };
@@ -110,11 +111,7 @@ impl Broker {
     }
 
     /// Undoes what has partitions wake a produce.
-    pub(in crate::broker) fn stop_waiting_for_acks(
-        &mut self,
-        connection: ConnectionId,
-        wait: &ProduceWait,
-    ) {
+    pub(crate) fn stop_waiting_for_acks(&mut self, connection: ConnectionId, wait: &ProduceWait) {
         for key in &wait.waits_at {
             if let Some(partition) = partition_of(&mut self.replicas.topics, *key) {
                 partition.ack_waiters.remove(&connection);

@@ -4,11 +4,12 @@
 //!
 //! Differs from Apache Kafka: `record_errors` names at most 100 records of a request.
 
+use klar_base::ids::Offset;
+use klar_wire::ErrorCode;
+use klar_wire::messages::produce::{BatchIndexAndErrorMessage, PartitionProduceResponse};
+use klar_wire::records::{RecordFault, Refusal};
+
 use super::super::dispatch::Asked;
-use crate::ids::Offset;
-use crate::wire::ErrorCode;
-use crate::wire::messages::produce::{BatchIndexAndErrorMessage, PartitionProduceResponse};
-use crate::wire::records::{RecordFault, Refusal};
 
 /// A batch that is not appended.
 #[derive(Debug, Clone)]

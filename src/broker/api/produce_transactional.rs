@@ -6,6 +6,11 @@
 //! Differs from Apache Kafka: a request also waits while the transaction's coordinator changes, instead of being answered
 //! NOT_ENOUGH_REPLICAS at once.
 
+use klar_base::ids::{ConnectionId, ProducerEpoch, ProducerId, Time};
+use klar_wire::messages::produce::ProduceRequest;
+use klar_wire::records::BatchHeader;
+use klar_wire::{ApiKey, ErrorCode};
+
 use super::super::Broker;
 use super::super::dispatch::{Answer, Answered, Asked};
 use super::super::joining::{ClientKnows, Joined, Transactional};
@@ -13,14 +18,10 @@ use super::super::parked::Waiting;
 use super::super::replicas::partition::PartitionKey;
 use super::produce::Sent;
 use super::produce_refused::Refused;
-use crate::ids::{ConnectionId, ProducerEpoch, ProducerId, Time};
-use crate::wire::messages::produce::ProduceRequest;
-use crate::wire::records::BatchHeader;
-use crate::wire::{ApiKey, ErrorCode};
 
 /// A produce that waits until its partitions belong to its transaction.
 #[derive(Debug)]
-pub(in crate::broker) struct JoinWait {
+pub(crate) struct JoinWait {
     asked: Asked,
     sent: Sent,
     who: Transactional,
@@ -140,7 +141,7 @@ impl Broker {
     }
 
     /// The transaction's coordinator has answered, or took too long.
-    pub(in crate::broker) fn retry_joined(&mut self, now: Time, connection: ConnectionId) {
+    pub(crate) fn retry_joined(&mut self, now: Time, connection: ConnectionId) {
         let Some(Waiting::Joining(wait)) = self.parked.take(connection) else {
             return;
         };

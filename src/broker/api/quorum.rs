@@ -6,14 +6,15 @@
 //! Differs from Apache Kafka: endpoints are never told, voters know each other's addresses; a piece of a snapshot has
 //! at most 1 MiB.
 
+use klar_state::quorum::{MAX_SNAPSHOT_PIECE_BYTES, SnapshotAsked, SnapshotVerdict};
+use klar_wire::messages::begin_quorum_epoch::BeginQuorumEpochRequest;
+use klar_wire::messages::end_quorum_epoch::EndQuorumEpochRequest;
+use klar_wire::messages::fetch_snapshot::{FetchSnapshotRequest, FetchSnapshotResponse};
+use klar_wire::messages::vote::VoteRequest;
+use klar_wire::{ErrorCode, Reader};
+
 use super::super::Broker;
 use super::super::dispatch::{Answer, Answered, Asked};
-use crate::quorum::{MAX_SNAPSHOT_PIECE_BYTES, SnapshotAsked, SnapshotVerdict};
-use crate::wire::messages::begin_quorum_epoch::BeginQuorumEpochRequest;
-use crate::wire::messages::end_quorum_epoch::EndQuorumEpochRequest;
-use crate::wire::messages::fetch_snapshot::{FetchSnapshotRequest, FetchSnapshotResponse};
-use crate::wire::messages::vote::VoteRequest;
-use crate::wire::{ErrorCode, Reader};
 
 pub(super) fn answer_vote(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = VoteRequest::decode(reader, asked.version)?;

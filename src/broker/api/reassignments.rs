@@ -2,21 +2,22 @@
 //!
 //! Differs from Apache Kafka: the answer leaves once the first step is committed, however long the timeout is.
 
+use klar_base::ids::{BrokerId, PartitionIndex};
+use klar_state::metadata::decide::{reassign, reassignments};
+use klar_wire::messages::alter_partition_reassignments::{
+    AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, ReassignablePartition,
+    ReassignablePartitionResponse, ReassignableTopicResponse,
+};
+use klar_wire::messages::list_partition_reassignments::{
+    ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
+    OngoingPartitionReassignment, OngoingTopicReassignment,
+};
+use klar_wire::{ErrorCode, Reader};
+
 use super::super::Broker;
 use super::super::control::controller::NotDone;
 use super::super::dispatch::{Answer, Answered, Asked, check_lists};
 use super::{check_in_time, code_of, named_partitions};
-use crate::ids::{BrokerId, PartitionIndex};
-use crate::metadata::decide::{reassign, reassignments};
-use crate::wire::messages::alter_partition_reassignments::{
-    AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, ReassignablePartition,
-    ReassignablePartitionResponse, ReassignableTopicResponse,
-};
-use crate::wire::messages::list_partition_reassignments::{
-    ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
-    OngoingPartitionReassignment, OngoingTopicReassignment,
-};
-use crate::wire::{ErrorCode, Reader};
 
 /// First version that says whether the number of replicas may change; before, it always may.
 const SAYS_FACTOR: i16 = 1;

@@ -5,15 +5,16 @@
 //!
 //! Differs from Apache Kafka: nothing known.
 
+use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Time};
+use klar_replica::{FetchRefusal, FollowerFetch, LogFacts};
+use klar_wire::ErrorCode;
+use klar_wire::messages::fetch::FetchRequest;
+
 use super::super::Broker;
 use super::super::fetch_sessions::Wanted;
 use super::super::replicas::partition::{PartitionKey, Role};
 use super::super::replicas::roles::partition_of;
 use super::fetch::Part;
-use crate::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Time};
-use crate::replica::{FetchRefusal, FollowerFetch, LogFacts};
-use crate::wire::ErrorCode;
-use crate::wire::messages::fetch::FetchRequest;
 
 /// First version whose followers say their broker epoch (KIP-903).
 const REPLICA_STATE: i16 = 15;

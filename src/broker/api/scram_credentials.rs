@@ -4,20 +4,21 @@
 
 use std::collections::BTreeMap;
 
+use klar_state::metadata::decide::{Refusal, alter_scram};
+use klar_wire::messages::alter_user_scram_credentials::{
+    AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,
+    AlterUserScramCredentialsResult,
+};
+use klar_wire::messages::describe_user_scram_credentials::{
+    CredentialInfo, DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
+    DescribeUserScramCredentialsResult,
+};
+use klar_wire::{ErrorCode, Reader};
+
 use super::super::Broker;
 use super::super::control::controller::NotDone;
 use super::super::dispatch::{Answer, Answered, Asked, check_entries};
 use super::{code_of, refusal_code};
-use crate::metadata::decide::{Refusal, alter_scram};
-use crate::wire::messages::alter_user_scram_credentials::{
-    AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,
-    AlterUserScramCredentialsResult,
-};
-use crate::wire::messages::describe_user_scram_credentials::{
-    CredentialInfo, DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
-    DescribeUserScramCredentialsResult,
-};
-use crate::wire::{ErrorCode, Reader};
 
 pub(super) fn answer_describe(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = DescribeUserScramCredentialsRequest::decode(reader, asked.version)?;

@@ -6,13 +6,14 @@
 //!
 //! Differs from Apache Kafka: the assignments of a group take at most 8 MiB (INVALID_REQUEST).
 
+use klar_state::group::{Refusal, Reply};
+use klar_wire::Reader;
+use klar_wire::messages::sync_group::SyncGroupRequest;
+
 use super::super::Broker;
 use super::super::coordinators::answers::answer_to;
 use super::super::coordinators::groups::NotHere;
 use super::super::dispatch::{Answer, Answered, Asked, check_entries};
-use crate::group::{Refusal, Reply};
-use crate::wire::Reader;
-use crate::wire::messages::sync_group::SyncGroupRequest;
 
 /// First version in which a member says which protocol it believes in.
 const NAMES_PROTOCOL: i16 = 5;

@@ -7,23 +7,24 @@
 //!
 //! Differs from Apache Kafka: in nothing.
 
+use klar_base::ids::{ProducerEpoch, ProducerId};
+use klar_state::group::{CommitAs, OFFSETS_TOPIC};
+use klar_wire::messages::offset_commit::{
+    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+    OffsetCommitResponse,
+};
+use klar_wire::messages::txn_offset_commit::{
+    TxnOffsetCommitRequest, TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition,
+    TxnOffsetCommitResponseTopic,
+};
+use klar_wire::{ErrorCode, Reader};
+
 use super::super::Broker;
 use super::super::coordinators::answers::{GroupAnswer, refusal_code};
 use super::super::coordinators::groups::NotHere;
 use super::super::dispatch::{Answer, Answered, Asked, check_lists};
 use super::super::joining::{ClientKnows, Transactional};
 use super::offset_commit::{outcome, told};
-use crate::group::{CommitAs, OFFSETS_TOPIC};
-use crate::ids::{ProducerEpoch, ProducerId};
-use crate::wire::messages::offset_commit::{
-    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-    OffsetCommitResponse,
-};
-use crate::wire::messages::txn_offset_commit::{
-    TxnOffsetCommitRequest, TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition,
-    TxnOffsetCommitResponseTopic,
-};
-use crate::wire::{ErrorCode, Reader};
 
 /// First version whose clients know that a coordinator may still be reading.
 const KNOWS_LOADING: i16 = 2;
@@ -95,10 +96,7 @@ fn offsets(request: &mut TxnOffsetCommitRequest) -> OffsetCommitRequest {
 }
 
 /// The response in the words of this API.
-pub(in crate::broker) fn response(
-    committed: &OffsetCommitResponse,
-    version: i16,
-) -> TxnOffsetCommitResponse {
+pub(crate) fn response(committed: &OffsetCommitResponse, version: i16) -> TxnOffsetCommitResponse {
     let loading = ErrorCode::CoordinatorLoadInProgress.code();
     let code = |code: i16| {
         if code == loading && version < KNOWS_LOADING {

@@ -4,14 +4,15 @@
 //! Differs from Apache Kafka: a lone broker answers that it is unregistered and continues, because no other broker
 //! could serve.
 
+use klar_base::ids::BrokerId;
+use klar_state::metadata::decide::unregister;
+use klar_wire::Reader;
+use klar_wire::messages::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
+
 use super::super::Broker;
 use super::super::control::controller::NotDone;
 use super::super::dispatch::{Answer, Answered, Asked};
 use super::code_of;
-use crate::ids::BrokerId;
-use crate::metadata::decide::unregister;
-use crate::wire::Reader;
-use crate::wire::messages::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = UnregisterBrokerRequest::decode(reader, asked.version)?;

@@ -5,13 +5,14 @@
 //!
 //! Differs from Apache Kafka: no feature can be downgraded.
 
-use super::super::Broker;
-use super::super::dispatch::{Answer, Answered, Asked, check_entries};
-use crate::wire::apis::FEATURES;
-use crate::wire::messages::update_features::{
+use klar_wire::apis::FEATURES;
+use klar_wire::messages::update_features::{
     UpdatableFeatureResult, UpdateFeaturesRequest, UpdateFeaturesResponse,
 };
-use crate::wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, Reader};
+
+use super::super::Broker;
+use super::super::dispatch::{Answer, Answered, Asked, check_entries};
 
 /// First version that does not list the features of a request that was granted.
 const WITHOUT_RESULTS: i16 = 2;

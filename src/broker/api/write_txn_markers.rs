@@ -8,24 +8,25 @@
 
 use std::collections::BTreeMap;
 
+use klar_base::ids::{
+    ConnectionId, LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, Time,
+};
+use klar_inspect::{EventKind, is_broker_name};
+use klar_state::group::OFFSETS_TOPIC;
+use klar_storage::Marker;
+use klar_wire::messages::write_txn_markers::{
+    WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
+    WriteTxnMarkersRequest, WriteTxnMarkersResponse,
+};
+use klar_wire::records::EndMarker;
+use klar_wire::{ErrorCode, Reader};
+
 use super::super::Broker;
 use super::super::dispatch::{Answer, Answered, Asked, check_lists};
 use super::super::parked::Waiting;
 use super::super::replicas::partition::{PartitionKey, Role};
 use super::super::replicas::roles::partition_of;
 use super::append_code;
-use crate::group::OFFSETS_TOPIC;
-use crate::ids::{
-    ConnectionId, LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, Time,
-};
-use crate::inspect::{EventKind, is_broker_name};
-use crate::storage::Marker;
-use crate::wire::messages::write_txn_markers::{
-    WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
-    WriteTxnMarkersRequest, WriteTxnMarkersResponse,
-};
-use crate::wire::records::EndMarker;
-use crate::wire::{ErrorCode, Reader};
 
 /// Milliseconds a coordinator waits for replicas, before it is told which partitions are missing: it does not wait for all.
 const COORDINATOR_MS: i64 = 1_000;
@@ -37,12 +38,12 @@ type Place = (i64, String, i32);
 
 /// Markers that are in the log and that other replicas do not have yet.
 #[derive(Debug)]
-pub(in crate::broker) struct MarkersWait {
+pub(crate) struct MarkersWait {
     asked: Asked,
     done: BTreeMap<Place, ErrorCode>,
     pending: Vec<Written>,
     /// The partitions that wake it.
-    pub(in crate::broker) waits_at: Vec<PartitionKey>,
+    pub(crate) waits_at: Vec<PartitionKey>,
 }
 
 /// A marker in the log.
@@ -230,12 +231,12 @@ impl Broker {
     }
 
     /// Looks again at markers that wait for replicas.
-    pub(in crate::broker) fn retry_markers(&mut self, connection: ConnectionId) {
+    pub(crate) fn retry_markers(&mut self, connection: ConnectionId) {
         self.look_at_markers(connection, false);
     }
 
     /// Answers markers that waited for replicas as long as they may.
-    pub(in crate::broker) fn time_markers_out(&mut self, connection: ConnectionId) {
+    pub(crate) fn time_markers_out(&mut self, connection: ConnectionId) {
         self.look_at_markers(connection, true);
     }
 
@@ -264,7 +265,7 @@ impl Broker {
     }
 
     /// Removes markers from the waiters of their partitions.
-    pub(in crate::broker) fn forget_markers(&mut self, id: ConnectionId, wait: &MarkersWait) {
+    pub(crate) fn forget_markers(&mut self, id: ConnectionId, wait: &MarkersWait) {
         for key in &wait.waits_at {
             if let Some(partition) = partition_of(&mut self.replicas.topics, *key) {
                 partition.ack_waiters.remove(&id);

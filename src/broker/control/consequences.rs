@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::broker::replicas::partition::PartitionKey;
-use crate::ids::TopicId;
-use crate::metadata::{Record, Resource};
+use klar_base::ids::TopicId;
+use klar_state::metadata::{Record, Resource};
+
+use crate::replicas::partition::PartitionKey;
 
 /// What a step of applied records asks for on this broker.
 #[derive(Default)]
-pub(in crate::broker) struct Consequences {
+pub(crate) struct Consequences {
     pub removed: Vec<(TopicId, String, Option<String>)>,
     pub topics: Vec<TopicId>,
     pub partitions: BTreeSet<PartitionKey>,

@@ -8,19 +8,19 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use klar_base::ids::{BrokerId, ConnectionId, Offset, PartitionIndex, Time, TopicId};
+use klar_state::metadata::Record;
+use klar_state::metadata::decide::{self, Refusal, Sessions};
 
 use super::Control;
 use super::consequences::Consequences;
 use super::telling::Telling;
 use super::{Controller, Decision};
-use crate::broker::dispatch::Asked;
-use crate::broker::effect::{Effect, PeerLane};
-use crate::broker::node::Node;
-use crate::broker::parked::{Committed, Spreading, Waiting};
-use crate::broker::{Broker, STOPS_ITSELF};
-use crate::ids::{BrokerId, ConnectionId, Offset, PartitionIndex, Time, TopicId};
-use crate::metadata::Record;
-use crate::metadata::decide::{self, Refusal, Sessions};
+use crate::dispatch::Asked;
+use crate::effect::{Effect, PeerLane};
+use crate::node::Node;
+use crate::parked::{Committed, Spreading, Waiting};
+use crate::{Broker, STOPS_ITSELF};
 
 /// Why connections are closed whose request was written and perhaps not committed.
 const OUTCOME_UNKNOWN: &str =
@@ -32,7 +32,7 @@ const RETRY_MS: i64 = 1_000;
 
 /// Why a request for a change was not carried out.
 #[derive(Debug)]
-pub(in crate::broker) enum NotDone {
+pub(crate) enum NotDone {
     Refused(Refusal),
     /// KAFKA_STORAGE_ERROR: the metadata log took nothing.
     NotWritten(String),
@@ -48,19 +48,19 @@ impl From<Refusal> for NotDone {
 
 impl Control {
     /// Whether this broker decides.
-    pub(in crate::broker) fn is_controller(&self) -> bool {
+    pub(crate) fn is_controller(&self) -> bool {
         self.controller.is_some()
     }
 
     /// Who decides, as far as this broker knows.
-    pub(in crate::broker) fn controller_id(&self) -> Option<BrokerId> {
+    pub(crate) fn controller_id(&self) -> Option<BrokerId> {
         self.quorum.leader()
     }
 
     /// The broker to which clients send requests for the controller. Every broker forwards them, so without a controller,
     /// or with one that is no live broker, another one is named: clients look for it among the brokers, and some give up
     /// if it is not there.
-    pub(in crate::broker) fn controller_for_clients(&self, node: &Node) -> Option<BrokerId> {
+    pub(crate) fn controller_for_clients(&self, node: &Node) -> Option<BrokerId> {
         let controller = self.controller_id();
         let is_live = |id: &BrokerId| node.image.is_live(*id);
         let live = node.image.brokers().find(|broker| broker.is_live());
@@ -98,12 +98,12 @@ impl Control {
         self.registration.due = now;
     }
 
-    pub(in crate::broker) fn controller_mut(&mut self) -> Option<&mut Controller> {
+    pub(crate) fn controller_mut(&mut self) -> Option<&mut Controller> {
         self.controller.as_mut()
     }
 
     /// When [`Broker::drive_controller`] has something to do.
-    pub(in crate::broker) fn controller_wakeup(&self) -> Option<Time> {
+    pub(crate) fn controller_wakeup(&self) -> Option<Time> {
         let controller = self.controller.as_ref()?;
         self.silence_due()
             .into_iter()
@@ -116,11 +116,7 @@ impl Control {
         self.applied >= end && live.all(|broker| self.quorum.knows(broker.id, end))
     }
 
-    pub(in crate::broker) fn forget_spreading(
-        &mut self,
-        connection: ConnectionId,
-        waited: &Spreading,
-    ) {
+    pub(crate) fn forget_spreading(&mut self, connection: ConnectionId, waited: &Spreading) {
         self.spreading.remove(&(waited.end, connection));
     }
 
@@ -138,7 +134,7 @@ impl Control {
 impl Broker {
     /// Writes a decision of this controller; it is applied once it is committed. `cause` says who wanted it, for the
     /// events.
-    pub(in crate::broker) fn commit(
+    pub(crate) fn commit(
         &mut self,
         now: Time,
         records: &[Record],
@@ -175,7 +171,7 @@ impl Broker {
     }
 
     /// Decides as the controller what follows from a replica that its broker has lost.
-    pub(in crate::broker) fn decide_lost(
+    pub(crate) fn decide_lost(
         &mut self,
         now: Time,
         broker: BrokerId,
@@ -224,7 +220,7 @@ impl Broker {
     }
 
     /// What the controller does when nobody asks. Call at the end of every verb.
-    pub(in crate::broker) fn drive_controller(&mut self, now: Time) {
+    pub(crate) fn drive_controller(&mut self, now: Time) {
         self.settle_metadata(now);
         self.fence_silent(now);
         self.balance_leaders(now);
@@ -288,7 +284,7 @@ impl Broker {
     }
 
     /// Applies what is committed and synced here.
-    pub(in crate::broker) fn apply_committed(&mut self, now: Time) {
+    pub(crate) fn apply_committed(&mut self, now: Time) {
         let Some(end) = self.control.committed_end(&self.node) else {
             return;
         };
@@ -340,12 +336,7 @@ impl Broker {
 
     /// Sends an answer once everything written so far is applied, and `synced` if it says so. With several voters, what
     /// is applied is always synced.
-    pub(in crate::broker) fn wait_for_commit(
-        &mut self,
-        asked: &Asked,
-        parts: Vec<Bytes>,
-        synced: bool,
-    ) {
+    pub(crate) fn wait_for_commit(&mut self, asked: &Asked, parts: Vec<Bytes>, synced: bool) {
         let (now, connection) = (asked.now, asked.connection);
         let end = self.control.metadata_log.log().log_end();
         let waiting = Waiting::Committed(Box::new(Committed {
@@ -388,7 +379,7 @@ impl Broker {
     }
 
     /// A sync of the metadata log is over.
-    pub(in crate::broker) fn on_metadata_synced(&mut self, now: Time, result: &Result<(), String>) {
+    pub(crate) fn on_metadata_synced(&mut self, now: Time, result: &Result<(), String>) {
         let synced = result.is_ok();
         match result {
             Ok(()) => {
@@ -411,7 +402,7 @@ impl Broker {
     }
 
     /// Sends an answer once every live broker has applied everything written so far.
-    pub(in crate::broker) fn wait_for_spread(
+    pub(crate) fn wait_for_spread(
         &mut self,
         asked: &Asked,
         parts: Vec<Bytes>,
@@ -431,7 +422,7 @@ impl Broker {
     }
 
     /// Answers what every live broker has applied by now. Call at the end of every verb.
-    pub(in crate::broker) fn answer_spread(&mut self) {
+    pub(crate) fn answer_spread(&mut self) {
         while let Some(&(end, connection)) = self.control.spreading.first() {
             if !self.control.all_know(&self.node, end) {
                 return;
@@ -443,7 +434,7 @@ impl Broker {
     }
 
     /// Not every live broker has applied it in time, and the answer says so, whatever the outcome.
-    pub(in crate::broker) fn answer_late(&mut self, connection: ConnectionId) {
+    pub(crate) fn answer_late(&mut self, connection: ConnectionId) {
         if let Some(waited) = self.take_spreading(connection) {
             self.node.reply(connection, waited.late);
         }
@@ -497,7 +488,7 @@ impl Broker {
     }
 
     /// Does on this broker what follows from metadata that was just applied to the image.
-    pub(in crate::broker) fn carry_out(&mut self, now: Time, todo: Consequences) {
+    pub(crate) fn carry_out(&mut self, now: Time, todo: Consequences) {
         if self.control.is_lone {
             // Nobody else could have registered under its number.
             let own = self.node.image.broker(self.node.config.id);

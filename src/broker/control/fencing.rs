@@ -1,11 +1,12 @@
 //! The controller fences the brokers whose sessions have expired.
 
+use klar_base::ids::{BrokerId, Time};
+use klar_inspect::EventKind;
+use klar_state::metadata::decide;
+
 use super::Control;
-use crate::broker::Broker;
-use crate::broker::node::Node;
-use crate::ids::{BrokerId, Time};
-use crate::inspect::EventKind;
-use crate::metadata::decide;
+use crate::Broker;
+use crate::node::Node;
 
 impl Control {
     /// When a broker may have been silent for too long.

@@ -6,25 +6,25 @@
 //! connection is closed.
 
 use bytes::Bytes;
-
-use super::Control;
-use crate::broker::Broker;
-use crate::broker::connections::FORWARDED;
-use crate::broker::dispatch::{Answer, Answered, Asked};
-use crate::broker::effect::PeerLane;
-use crate::broker::node::Node;
-use crate::broker::parked::Waiting;
-use crate::broker::peers::{Forward, Purpose, Told};
-use crate::ids::{BrokerId, ConnectionId, Time};
-use crate::metadata::decide::NewTopic;
-use crate::wire::messages::allocate_producer_ids::{
+use klar_base::ids::{BrokerId, ConnectionId, Time};
+use klar_state::metadata::decide::NewTopic;
+use klar_wire::messages::allocate_producer_ids::{
     AllocateProducerIdsRequest, AllocateProducerIdsResponse,
 };
-use crate::wire::messages::create_topics::{
+use klar_wire::messages::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
-use crate::wire::request::RequestHeader;
-use crate::wire::{ApiKey, Writer};
+use klar_wire::request::RequestHeader;
+use klar_wire::{ApiKey, Writer};
+
+use super::Control;
+use crate::Broker;
+use crate::connections::FORWARDED;
+use crate::dispatch::{Answer, Answered, Asked};
+use crate::effect::PeerLane;
+use crate::node::Node;
+use crate::parked::Waiting;
+use crate::peers::{Forward, Purpose, Told};
 
 /// Milliseconds from a request's arrival in which it can be passed on.
 const WAIT_MS: i64 = 10_000;
@@ -89,7 +89,7 @@ const ABOUT_THE_CLUSTER: &[ApiKey] = &[
 impl Control {
     /// Whether a request may be forwarded or answered later, so that its frame must be kept. The controller keeps those
     /// that only it can answer, too: it may not be the controller any more when the answer should leave.
-    pub(in crate::broker) fn may_wait(&self, frame: &Bytes) -> bool {
+    pub(crate) fn may_wait(&self, frame: &Bytes) -> bool {
         let key = frame.first_chunk::<2>().map(|key| i16::from_be_bytes(*key));
         let Some(api) = key.and_then(ApiKey::from_code) else {
             return false;
@@ -104,13 +104,13 @@ impl Control {
     /// Whether a question about the cluster should wait: a broker that has not caught up with the metadata since its
     /// start does not know all topics. Apache Kafka opens its listener only then. Here the wait has a limit, so that a
     /// cluster without a majority can be looked at.
-    pub(in crate::broker) fn should_wait_to_join(&self, asked: &Asked) -> bool {
+    pub(crate) fn should_wait_to_join(&self, asked: &Asked) -> bool {
         self.joins_first(asked.api) && asked.patience.get().is_some()
     }
 
     /// Whether this controller judged a request by what is written and perhaps not committed or not synced yet:
     /// also a refusal (the topic is there already) then waits, or it could speak of what never came to be.
-    pub(in crate::broker) fn judged_ahead(&self, api: ApiKey) -> bool {
+    pub(crate) fn judged_ahead(&self, api: ApiKey) -> bool {
         let judges = FOR_CONTROLLER.contains(&api) && api != ApiKey::DescribeQuorum;
         judges && self.is_controller()
     }
@@ -136,7 +136,7 @@ impl Control {
     }
 
     /// Asks the controller for a topic that a client mentioned and that may be made.
-    pub(in crate::broker) fn ask_for_topic(&mut self, node: &Node, now: Time, topic: &NewTopic) {
+    pub(crate) fn ask_for_topic(&mut self, node: &Node, now: Time, topic: &NewTopic) {
         if self.forwards.iter().any(|f| f.origin.is_none()) {
             return;
         }
@@ -167,23 +167,19 @@ impl Control {
     }
 
     /// When the next request is to be passed on again, or has waited too long for its turn.
-    pub(in crate::broker) fn forwards_wakeup(&self) -> Option<Time> {
+    pub(crate) fn forwards_wakeup(&self) -> Option<Time> {
         let next = self.forwards.front()?;
         Some(next.again.unwrap_or(next.until))
     }
 
-    pub(in crate::broker) fn on_producer_ids_lost(&mut self, now: Time) {
+    pub(crate) fn on_producer_ids_lost(&mut self, now: Time) {
         self.producer_ids_at = now.plus_ms(PRODUCER_IDS_RETRY_MS);
     }
 }
 
 impl Broker {
     /// Passes a request on if another broker must answer it.
-    pub(in crate::broker) fn forward(
-        &mut self,
-        asked: &Asked,
-        header: &RequestHeader,
-    ) -> Option<Answered> {
+    pub(crate) fn forward(&mut self, asked: &Asked, header: &RequestHeader) -> Option<Answered> {
         if self.control.is_controller() || !FOR_CONTROLLER.contains(&asked.api) {
             return None;
         }
@@ -207,7 +203,7 @@ impl Broker {
     }
 
     /// Passes the next request on. Call at the end of every verb.
-    pub(in crate::broker) fn drive_forwards(&mut self, now: Time) {
+    pub(crate) fn drive_forwards(&mut self, now: Time) {
         loop {
             let me = self.node.config.id;
             let Some(next) = self.control.forwards.front_mut() else {
@@ -255,11 +251,7 @@ impl Broker {
     }
 
     /// The controller answered: the client gets it under its own correlation id.
-    pub(in crate::broker) fn on_forward_answer(
-        &mut self,
-        origin: Option<Box<Asked>>,
-        frame: &Bytes,
-    ) {
+    pub(crate) fn on_forward_answer(&mut self, origin: Option<Box<Asked>>, frame: &Bytes) {
         let Some(origin) = origin else {
             return;
         };
@@ -276,7 +268,7 @@ impl Broker {
     }
 
     /// The controller did not answer, and nobody knows whether it did what was asked: the next one is asked.
-    pub(in crate::broker) fn on_forward_lost(&mut self, now: Time, lost: Forward) {
+    pub(crate) fn on_forward_lost(&mut self, now: Time, lost: Forward) {
         let Some(origin) = &lost.origin else {
             return;
         };
@@ -318,7 +310,7 @@ impl Broker {
     }
 
     /// Has a producer wait for an id from the controller.
-    pub(in crate::broker) fn wait_for_producer_id(&mut self, asked: &Asked) -> Answered {
+    pub(crate) fn wait_for_producer_id(&mut self, asked: &Asked) -> Answered {
         let deadline = asked.now.plus_ms(PRODUCER_ID_WAIT_MS);
         let waiting = Waiting::ProducerId(Box::new(asked.clone()));
         self.parked.put(asked.connection, Some(deadline), waiting);
@@ -350,7 +342,7 @@ impl Broker {
     }
 
     /// The controller gave a block of producer ids, or did not.
-    pub(in crate::broker) fn on_producer_ids_answer(&mut self, now: Time, mut told: Told) {
+    pub(crate) fn on_producer_ids_answer(&mut self, now: Time, mut told: Told) {
         let answer = AllocateProducerIdsResponse::decode(&mut told.body, told.version);
         match answer {
             Ok(answer) if answer.error_code == 0 && answer.producer_id_len > 0 => {
@@ -373,7 +365,7 @@ impl Broker {
             if let Some(Waiting::ProducerId(asked)) = self.parked.take(connection) {
                 let mut asked = *asked;
                 asked.now = now;
-                let answered = crate::broker::api::init_producer_id::give(self, &asked);
+                let answered = crate::api::init_producer_id::give(self, &asked);
                 self.conclude(&asked, answered);
             }
         }

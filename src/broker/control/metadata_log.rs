@@ -8,23 +8,23 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use klar_base::ids::{BrokerId, LeaderEpoch, Offset, Time};
+use klar_state::metadata::{Image, Record, RecordError};
+use klar_state::quorum::{LogView, SnapshotId};
+use klar_storage::{AppendError, Disk, Log, LogConfig, Opening, ReadError, StorageError};
+use klar_wire::EncodeError;
+use klar_wire::Writer;
+use klar_wire::messages::leader_change_message::{LeaderChangeMessage, Voter};
+use klar_wire::records::{BatchBuilder, BatchError, ControlType, batches};
 
 use super::Known;
 use super::metadata_snapshots::Snapshots;
-use crate::broker::OpenError;
-use crate::ids::{BrokerId, LeaderEpoch, Offset, Time};
-use crate::metadata::{Image, Record, RecordError};
-use crate::quorum::{LogView, SnapshotId};
-use crate::storage::{AppendError, Disk, Log, LogConfig, Opening, ReadError, StorageError};
-use crate::wire::EncodeError;
-use crate::wire::Writer;
-use crate::wire::messages::leader_change_message::{LeaderChangeMessage, Voter};
-use crate::wire::records::{BatchBuilder, BatchError, ControlType, batches};
+use crate::OpenError;
 
 /// The topic's name in Kafka.
-pub(in crate::broker) const NAME: &str = "__cluster_metadata";
+pub(crate) const NAME: &str = "__cluster_metadata";
 /// Its directory beside the partitions'.
-pub(in crate::broker) const DIR: &str = "__cluster_metadata-0";
+pub(crate) const DIR: &str = "__cluster_metadata-0";
 
 /// Bytes one decision may take: 100,000 partitions fit.
 pub(super) const MAX_DECISION_BYTES: u32 = 64 * 1024 * 1024;
@@ -35,7 +35,7 @@ const TAIL_BYTES: usize = 0;
 
 /// Why metadata was not written or not read.
 #[derive(Debug, thiserror::Error)]
-pub(in crate::broker) enum MetadataLogError {
+pub(crate) enum MetadataLogError {
     #[error(transparent)]
     Record(#[from] RecordError),
     #[error(transparent)]
@@ -53,7 +53,7 @@ pub(in crate::broker) enum MetadataLogError {
 }
 
 /// What the quorum may know of the log.
-pub(in crate::broker) struct MetadataView<'a> {
+pub(crate) struct MetadataView<'a> {
     log: &'a Log,
     snapshots: &'a Snapshots,
     /// Records count unsynced, too (durability `memory`).
@@ -105,10 +105,10 @@ impl LogView for MetadataView<'_> {
 
 /// The log decisions are written to.
 #[derive(Debug)]
-pub(in crate::broker) struct MetadataLog {
+pub(crate) struct MetadataLog {
     log: Log,
     epoch: LeaderEpoch,
-    pub(in crate::broker) snapshots: Snapshots,
+    pub(crate) snapshots: Snapshots,
     /// What the start read, until it is applied.
     recalled: Option<Recalled>,
 }
@@ -145,7 +145,7 @@ impl MetadataLog {
         config: Arc<LogConfig>,
         now: Time,
         opening: Opening,
-    ) -> Result<(MetadataLog, crate::storage::Recovered), StorageError> {
+    ) -> Result<(MetadataLog, klar_storage::Recovered), StorageError> {
         let (log, recovered) = Log::open(disk, dir, config, now, opening)?;
         let metadata_log = MetadataLog {
             log,

@@ -6,21 +6,22 @@
 
 use std::path::PathBuf;
 
+use klar_base::ids::{LeaderEpoch, Offset, Time};
+use klar_state::metadata::Image;
+use klar_state::quorum::{SnapshotAsked, SnapshotId, SnapshotPiece};
+use klar_storage::{BrokerDir, Disk, StorageError, Synced};
+use klar_wire::{ErrorCode, RecordRanges};
+
 use super::metadata_log::{DIR, MetadataLog, MetadataLogError};
 use super::snapshot_file;
-use crate::broker::OpenError;
-use crate::ids::{LeaderEpoch, Offset, Time};
-use crate::metadata::Image;
-use crate::quorum::{SnapshotAsked, SnapshotId, SnapshotPiece};
-use crate::storage::{BrokerDir, Disk, StorageError, Synced};
-use crate::wire::{ErrorCode, RecordRanges};
+use crate::OpenError;
 
 /// Snapshots kept.
 const KEPT: usize = 2;
 
 /// The snapshots of a metadata log.
 #[derive(Debug)]
-pub(in crate::broker) struct Snapshots {
+pub(crate) struct Snapshots {
     /// Sound and durable ones, the oldest first.
     known: Vec<SnapshotId>,
     /// Epoch of the last record before the log's start.
@@ -37,14 +38,14 @@ pub(in crate::broker) struct Snapshots {
 
 /// Whether an unusable log may begin anew: a voter has promised to keep it, any other broker fetches it again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::broker) enum MayBeLost {
+pub(crate) enum MayBeLost {
     No,
     Yes,
 }
 
 /// What was found when the log was opened.
 #[derive(Debug, Default)]
-pub(in crate::broker) struct Found {
+pub(crate) struct Found {
     /// The newest sound snapshot.
     pub snapshot: Option<(SnapshotId, Image)>,
     /// Those that are not, and why.
@@ -320,11 +321,12 @@ impl MetadataLog {
 mod tests {
     use std::collections::BTreeMap;
 
+    use klar_base::ids::BrokerId;
+    use klar_state::metadata::{Record, Resource};
+    use klar_state::quorum::LogView as _;
+    use klar_storage::{LogConfig, MemoryDisk, Opening};
+
     use super::*;
-    use crate::ids::BrokerId;
-    use crate::metadata::{Record, Resource};
-    use crate::quorum::LogView as _;
-    use crate::storage::{LogConfig, MemoryDisk, Opening};
 
     const NOW: Time = Time(1_000_000);
 

@@ -21,19 +21,19 @@ mod telling;
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 
+use klar_base::ids::{BrokerEpoch, BrokerId, ConnectionId, IncarnationId, Offset, Time};
+use klar_inspect::Durability;
+use klar_state::metadata::decide::{Facts, Sessions};
+use klar_state::metadata::{BrokerSettings, Image, Record};
+use klar_state::quorum::{ElectionState, Quorum, QuorumConfig, SnapshotId};
+use metadata_log::MetadataLog;
 use rand::Rng as _;
 use rand::rngs::SmallRng;
+use snapshots::{Pace, Pieces};
 
 use super::BrokerConfig;
 use super::node::Node;
 use super::peers::Forward;
-use crate::ids::{BrokerEpoch, BrokerId, ConnectionId, IncarnationId, Offset, Time};
-use crate::inspect::Durability;
-use crate::metadata::decide::{Facts, Sessions};
-use crate::metadata::{BrokerSettings, Image, Record};
-use crate::quorum::{ElectionState, Quorum, QuorumConfig, SnapshotId};
-use metadata_log::MetadataLog;
-use snapshots::{Pace, Pieces};
 
 /// What this broker keeps as a member of its cluster, be it the only one.
 pub(super) struct Control {

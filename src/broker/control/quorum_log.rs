@@ -10,35 +10,36 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use super::Control;
-use crate::broker::dispatch::{Answer, Answered, Asked};
-use crate::broker::effect::{Effect, PeerLane};
-use crate::broker::node::Node;
-use crate::broker::parked::Waiting;
-use crate::broker::peers::{Purpose, Told};
-use crate::broker::replicas::event_of;
-use crate::broker::{Broker, STOPS_ITSELF};
-use crate::ids::{BrokerId, ConnectionId, LeaderEpoch, Offset, Time};
-use crate::inspect::{Durability, EventKind};
-use crate::quorum::{
+use klar_base::ids::{BrokerId, ConnectionId, LeaderEpoch, Offset, Time};
+use klar_inspect::{Durability, EventKind};
+use klar_replica::check_records;
+use klar_state::quorum::{
     Action, ElectionState, FetchAsked, FetchTold, FetchVerdict, FollowerStep, LogView,
     MAX_FETCH_BYTES, Quorum, QuorumLane, QuorumRequest,
 };
-use crate::replica::check_records;
-use crate::storage::Note;
-use crate::wire::messages::begin_quorum_epoch::BeginQuorumEpochResponse;
-use crate::wire::messages::end_quorum_epoch::EndQuorumEpochResponse;
-use crate::wire::messages::fetch::FetchResponse;
-use crate::wire::messages::fetch_snapshot::FetchSnapshotResponse;
-use crate::wire::messages::vote::VoteResponse;
-use crate::wire::{ErrorCode, RecordRanges};
+use klar_storage::Note;
+use klar_wire::messages::begin_quorum_epoch::BeginQuorumEpochResponse;
+use klar_wire::messages::end_quorum_epoch::EndQuorumEpochResponse;
+use klar_wire::messages::fetch::FetchResponse;
+use klar_wire::messages::fetch_snapshot::FetchSnapshotResponse;
+use klar_wire::messages::vote::VoteResponse;
+use klar_wire::{ErrorCode, RecordRanges};
+
+use super::Control;
+use crate::dispatch::{Answer, Answered, Asked};
+use crate::effect::{Effect, PeerLane};
+use crate::node::Node;
+use crate::parked::Waiting;
+use crate::peers::{Purpose, Told};
+use crate::replicas::event_of;
+use crate::{Broker, STOPS_ITSELF};
 
 /// The file that remembers epoch and vote.
-pub(in crate::broker) const QUORUM_STATE_FILE: &str = "quorum-state";
+pub(crate) const QUORUM_STATE_FILE: &str = "quorum-state";
 
 /// A replica's fetch of the metadata log that waits for news.
 #[derive(Debug)]
-pub(in crate::broker) struct MetadataWait {
+pub(crate) struct MetadataWait {
     asked: Asked,
     pub fetch: FetchAsked,
 }
@@ -50,7 +51,7 @@ impl Control {
     }
 
     /// What the quorum says without being changed.
-    pub(in crate::broker) fn see_quorum<T>(
+    pub(crate) fn see_quorum<T>(
         &self,
         node: &Node,
         look: impl FnOnce(&Quorum, &dyn LogView) -> T,
@@ -194,7 +195,7 @@ impl Node {
 
 impl Broker {
     /// Calls into the quorum, then does what it wants done.
-    pub(in crate::broker) fn with_quorum<T>(
+    pub(crate) fn with_quorum<T>(
         &mut self,
         now: Time,
         verb: impl FnOnce(&mut Quorum, &dyn LogView) -> T,
@@ -266,17 +267,12 @@ impl Broker {
     }
 
     /// The connection of a quorum lane was lost, or its answer made no sense.
-    pub(in crate::broker) fn on_quorum_lost(
-        &mut self,
-        now: Time,
-        peer: BrokerId,
-        lane: QuorumLane,
-    ) {
+    pub(crate) fn on_quorum_lost(&mut self, now: Time, peer: BrokerId, lane: QuorumLane) {
         self.with_quorum(now, |quorum, log| quorum.on_peer_lost(now, log, peer, lane));
     }
 
     /// The answer to a request of the quorum.
-    pub(in crate::broker) fn on_quorum_answer(&mut self, now: Time, from: BrokerId, told: Told) {
+    pub(crate) fn on_quorum_answer(&mut self, now: Time, from: BrokerId, told: Told) {
         let Told {
             purpose,
             version,
@@ -343,7 +339,7 @@ impl Broker {
                 match cut {
                     Ok(_) => self.node.note(EventKind::LogTruncated {
                         topic: super::metadata_log::NAME.to_owned(),
-                        partition: crate::ids::PartitionIndex(0),
+                        partition: klar_base::ids::PartitionIndex(0),
                         from: log_end,
                         to: at,
                         below_high_watermark: None,
@@ -366,7 +362,7 @@ impl Broker {
     }
 
     /// Turns what the metadata log noticed into events.
-    pub(in crate::broker) fn take_metadata_notes(&mut self, now: Time) {
+    pub(crate) fn take_metadata_notes(&mut self, now: Time) {
         for note in self.control.metadata_log.log_mut().take_notes() {
             if matches!(note, Note::Rolled { .. }) {
                 self.replicas.flushes.hurry(now);
@@ -376,7 +372,7 @@ impl Broker {
     }
 
     /// Answers a replica's Fetch of the metadata log, or has it wait for news.
-    pub(in crate::broker) fn answer_metadata_fetch(
+    pub(crate) fn answer_metadata_fetch(
         &mut self,
         asked: &Asked,
         cluster_id: Option<&str>,
@@ -413,7 +409,7 @@ impl Broker {
     }
 
     /// Looks again at the fetches that wait for news. Call at the end of every verb.
-    pub(in crate::broker) fn judge_metadata_polls(&mut self) {
+    pub(crate) fn judge_metadata_polls(&mut self) {
         if !std::mem::take(&mut self.control.polls_due) {
             return;
         }
@@ -433,7 +429,7 @@ impl Broker {
     }
 
     /// Answers a fetch that waited, as things are now.
-    pub(in crate::broker) fn end_metadata_poll(&mut self, connection: ConnectionId) {
+    pub(crate) fn end_metadata_poll(&mut self, connection: ConnectionId) {
         let Some(Waiting::Metadata(wait)) = self.parked.take(connection) else {
             return;
         };

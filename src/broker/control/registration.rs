@@ -6,22 +6,23 @@
 //! request at a time: a heartbeat that is due first, then proposals of in-sync replicas, then lost replicas, then a
 //! request for producer ids.
 
+use klar_base::ids::{BrokerEpoch, BrokerId, IncarnationId, Offset, Time, TopicId};
+use klar_inspect::Durability;
+use klar_state::metadata::Endpoint;
+use klar_state::metadata::decide::{self, Beat, Heartbeat, NewBroker};
+use klar_wire::ErrorCode;
+use klar_wire::messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
+use klar_wire::messages::broker_registration::{
+    BrokerRegistrationRequest, BrokerRegistrationResponse, Listener,
+};
+
 use super::Control;
 use super::controller::NotDone;
 use super::quorum_log::QUORUM_STATE_FILE;
-use crate::broker::effect::PeerLane;
-use crate::broker::node::Node;
-use crate::broker::peers::{Purpose, Told};
-use crate::broker::{Broker, Listener as OpenListener};
-use crate::ids::{BrokerEpoch, BrokerId, IncarnationId, Offset, Time, TopicId};
-use crate::inspect::Durability;
-use crate::metadata::Endpoint;
-use crate::metadata::decide::{self, Beat, Heartbeat, NewBroker};
-use crate::wire::ErrorCode;
-use crate::wire::messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
-use crate::wire::messages::broker_registration::{
-    BrokerRegistrationRequest, BrokerRegistrationResponse, Listener,
-};
+use crate::effect::PeerLane;
+use crate::node::Node;
+use crate::peers::{Purpose, Told};
+use crate::{Broker, Listener as OpenListener};
 
 const REGISTRATION_VERSION: i16 = 4;
 const HEARTBEAT_VERSION: i16 = 1;
@@ -101,12 +102,7 @@ impl Control {
         self.registration.may_stop |= may_stop;
     }
 
-    pub(in crate::broker) fn on_heartbeat_answer(
-        &mut self,
-        node: &mut Node,
-        now: Time,
-        mut told: Told,
-    ) {
+    pub(crate) fn on_heartbeat_answer(&mut self, node: &mut Node, now: Time, mut told: Told) {
         match BrokerHeartbeatResponse::decode(&mut told.body, told.version) {
             Ok(answer) if answer.error_code == 0 => {
                 let interval_ms = node.heartbeat_ms();
@@ -124,7 +120,7 @@ impl Control {
     }
 
     /// Whether the cluster has counted on this run of this broker.
-    pub(in crate::broker) fn has_joined(&self) -> bool {
+    pub(crate) fn has_joined(&self) -> bool {
         self.registration.has_joined
     }
 
@@ -147,7 +143,7 @@ impl Control {
     }
 
     /// No answer came: tried again soon.
-    pub(in crate::broker) fn on_control_lost(&mut self, now: Time) {
+    pub(crate) fn on_control_lost(&mut self, now: Time) {
         self.registration.due = now.plus_ms(RETRY_MS);
     }
 }
@@ -164,7 +160,7 @@ impl Node {
 
     /// Where this broker listens. What clients are told may differ; each broker knows that by itself, because all have
     /// the same settings.
-    pub(in crate::broker) fn endpoints(&self) -> Vec<Endpoint> {
+    pub(crate) fn endpoints(&self) -> Vec<Endpoint> {
         let endpoint = |listener: &OpenListener| Endpoint {
             name: listener.name.clone(),
             host: listener.address.ip().to_string(),
@@ -176,7 +172,7 @@ impl Node {
 
 impl Broker {
     /// Sends the controller what is due. Call at the end of every verb.
-    pub(in crate::broker) fn drive_control(&mut self, now: Time) {
+    pub(crate) fn drive_control(&mut self, now: Time) {
         let Some(controller) = self.control.controller_id() else {
             return;
         };
@@ -203,7 +199,7 @@ impl Broker {
     }
 
     /// When [`Broker::drive_control`] has something to send that only waits for its moment.
-    pub(in crate::broker) fn control_wakeup(&self) -> Option<Time> {
+    pub(crate) fn control_wakeup(&self) -> Option<Time> {
         let controller = self.control.controller_id()?;
         let able = if controller == self.node.config.id {
             self.control.controller.is_some()
@@ -237,11 +233,10 @@ impl Broker {
         self.committed = false;
         match told {
             Ok(epoch) => self.registered(now, epoch),
-            Err(not_done) => self.control.on_beat_refused(
-                &mut self.node,
-                now,
-                crate::broker::api::code_of(&not_done).0,
-            ),
+            Err(not_done) => {
+                self.control
+                    .on_beat_refused(&mut self.node, now, crate::api::code_of(&not_done).0)
+            }
         }
     }
 
@@ -294,7 +289,7 @@ impl Broker {
     }
 
     /// Decides on a registration as the controller.
-    pub(in crate::broker) fn decide_registration(
+    pub(crate) fn decide_registration(
         &mut self,
         now: Time,
         new: &NewBroker,
@@ -328,7 +323,7 @@ impl Broker {
     }
 
     /// Decides on a heartbeat as the controller.
-    pub(in crate::broker) fn decide_heartbeat(
+    pub(crate) fn decide_heartbeat(
         &mut self,
         now: Time,
         beat: &Heartbeat,
@@ -381,7 +376,7 @@ impl Broker {
 
     /// A controller that may stop gives control up once the other brokers know that it stops. Call at the end of every
     /// verb.
-    pub(in crate::broker) fn leave_quorum(&mut self, now: Time) {
+    pub(crate) fn leave_quorum(&mut self, now: Time) {
         let end = self.control.metadata_log.log().log_end();
         if self.control.registration.may_stop
             && self.control.quorum.is_leader()
@@ -391,7 +386,7 @@ impl Broker {
         }
     }
 
-    pub(in crate::broker) fn on_register_answer(&mut self, now: Time, mut told: Told) {
+    pub(crate) fn on_register_answer(&mut self, now: Time, mut told: Told) {
         match BrokerRegistrationResponse::decode(&mut told.body, told.version) {
             Ok(answer) if answer.error_code == 0 => {
                 self.registered(now, BrokerEpoch(answer.broker_epoch));

@@ -4,15 +4,16 @@
 //! the control records at both ends show that no batch is missing, duplicated or from another snapshot. No part of an
 //! incomplete file is used.
 
+use klar_base::ids::{LeaderEpoch, Offset};
+use klar_state::metadata::{Image, Record, RecordError};
+use klar_state::quorum::SnapshotId;
+use klar_storage::{metadata_snapshot_id, metadata_snapshot_name};
+use klar_wire::messages::snapshot_footer_record::SnapshotFooterRecord;
+use klar_wire::messages::snapshot_header_record::SnapshotHeaderRecord;
+use klar_wire::records::{BatchBuilder, BatchError, BatchView, ControlType, batches};
+use klar_wire::{DecodeError, Reader, Writer};
+
 use super::metadata_log::{MAX_DECISION_BYTES, MetadataLogError};
-use crate::ids::{LeaderEpoch, Offset};
-use crate::metadata::{Image, Record, RecordError};
-use crate::quorum::SnapshotId;
-use crate::storage::{metadata_snapshot_id, metadata_snapshot_name};
-use crate::wire::messages::snapshot_footer_record::SnapshotFooterRecord;
-use crate::wire::messages::snapshot_header_record::SnapshotHeaderRecord;
-use crate::wire::records::{BatchBuilder, BatchError, BatchView, ControlType, batches};
-use crate::wire::{DecodeError, Reader, Writer};
 
 /// Bytes after which the records of a snapshot go on in another batch.
 const BATCH_BYTES: usize = 1024 * 1024;
@@ -21,7 +22,7 @@ const VERSION: i16 = 0;
 
 /// Why a file is not the snapshot its name says.
 #[derive(Debug, thiserror::Error)]
-pub(in crate::broker) enum SnapshotError {
+pub(crate) enum SnapshotError {
     #[error(transparent)]
     Batch(#[from] BatchError),
     #[error(transparent)]
@@ -54,7 +55,7 @@ pub(super) fn id_of(name: &str) -> Option<SnapshotId> {
 }
 
 /// The file's bytes. `written_ms` is the timestamp of the newest record it contains.
-pub(in crate::broker) fn encode(
+pub(crate) fn encode(
     id: SnapshotId,
     image: &Image,
     written_ms: i64,
@@ -118,7 +119,7 @@ impl SnapshotWriter {
 }
 
 /// The image a file holds.
-pub(in crate::broker) fn decode(id: SnapshotId, file: &[u8]) -> Result<Image, SnapshotError> {
+pub(crate) fn decode(id: SnapshotId, file: &[u8]) -> Result<Image, SnapshotError> {
     let mut image = Image::default();
     walk(id, file, |batch| {
         let mut records = batch.records(MAX_DECISION_BYTES as usize)?;
@@ -203,9 +204,10 @@ fn check_control(
 
 #[cfg(test)]
 mod tests {
+    use klar_base::ids::{BrokerId, PartitionIndex, TopicId};
+    use klar_state::metadata::PartitionImage;
+
     use super::*;
-    use crate::ids::{BrokerId, PartitionIndex, TopicId};
-    use crate::metadata::PartitionImage;
 
     const ID: SnapshotId = SnapshotId {
         end: Offset(123),

@@ -8,23 +8,23 @@
 use std::path::PathBuf;
 
 use bytes::BytesMut;
+use klar_base::ids::{BrokerId, LeaderEpoch, Offset, Time};
+use klar_inspect::{Durability, EventKind};
+use klar_state::metadata::{BrokerSettings, Image, Resource};
+use klar_state::quorum::{FollowerStep, SnapshotAsked, SnapshotId, SnapshotPiece, SnapshotTold};
+use klar_wire::ErrorCode;
+use klar_wire::messages::fetch_snapshot::FetchSnapshotResponse;
 
 use super::Control;
 use super::consequences::Consequences;
 use super::snapshot_file;
-use crate::broker::effect::Effect;
-use crate::broker::node::Node;
-use crate::broker::{Broker, STOPS_ITSELF};
-use crate::ids::{BrokerId, LeaderEpoch, Offset, Time};
-use crate::inspect::{Durability, EventKind};
-use crate::metadata::{BrokerSettings, Image, Resource};
-use crate::quorum::{FollowerStep, SnapshotAsked, SnapshotId, SnapshotPiece, SnapshotTold};
-use crate::wire::ErrorCode;
-use crate::wire::messages::fetch_snapshot::FetchSnapshotResponse;
+use crate::effect::Effect;
+use crate::node::Node;
+use crate::{Broker, STOPS_ITSELF};
 
 /// How much is committed, or how much time passes, between two snapshots.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::broker) struct Pace {
+pub(crate) struct Pace {
     pub bytes: u64,
     /// `None`: time makes none.
     interval_ms: Option<i64>,
@@ -44,14 +44,14 @@ impl Pace {
 
 /// What has come of a snapshot.
 #[derive(Debug)]
-pub(in crate::broker) struct Pieces {
+pub(crate) struct Pieces {
     id: SnapshotId,
     bytes: BytesMut,
 }
 
 impl Control {
     /// When time makes the next snapshot, unless enough is committed before.
-    pub(in crate::broker) fn snapshot_due(&self) -> Option<Time> {
+    pub(crate) fn snapshot_due(&self) -> Option<Time> {
         let snapshots = &self.metadata_log.snapshots;
         let stale_since = snapshots
             .stale_since
@@ -67,7 +67,7 @@ impl Control {
 
     /// A piece of a snapshot for another broker. One that is damaged is not passed on: the next is made at once, and
     /// asked for.
-    pub(in crate::broker) fn snapshot_piece(
+    pub(crate) fn snapshot_piece(
         &mut self,
         node: &mut Node,
         asked: &SnapshotAsked,
@@ -87,7 +87,7 @@ impl Control {
 }
 
 impl Node {
-    pub(in crate::broker) fn note_snapshot_damaged(&mut self, id: SnapshotId, cause: String) {
+    pub(crate) fn note_snapshot_damaged(&mut self, id: SnapshotId, cause: String) {
         let offset = id.end;
         self.note(EventKind::SnapshotDamaged { offset, cause });
     }
@@ -95,7 +95,7 @@ impl Node {
 
 impl Broker {
     /// Makes a snapshot if it is time. Call at the end of every verb.
-    pub(in crate::broker) fn snapshot_if_due(&mut self, now: Time) {
+    pub(crate) fn snapshot_if_due(&mut self, now: Time) {
         let snapshots = &self.control.metadata_log.snapshots;
         let much = snapshots.bytes_since >= self.control.snapshot_pace.bytes;
         let late = self.control.snapshot_due().is_some_and(|due| due <= now);
@@ -141,7 +141,7 @@ impl Broker {
     }
 
     /// A sync is over; it may have been a snapshot's.
-    pub(in crate::broker) fn on_snapshot_synced(
+    pub(crate) fn on_snapshot_synced(
         &mut self,
         now: Time,
         token: u64,

@@ -4,10 +4,11 @@
 //! everything. Apache Kafka leaves it so until its next check for imbalance. Here the controller elects each preferred leader
 //! as soon as it is in sync again, and the cluster waits a few seconds for that before it is ready.
 
+use klar_base::ids::{Offset, Time};
+use klar_state::metadata::{Image, decide};
+
 use super::Control;
-use crate::broker::Broker;
-use crate::ids::{Offset, Time};
-use crate::metadata::{Image, decide};
+use crate::Broker;
 
 /// How long preferred leaders are waited for once all brokers are back. One that has much to catch up with takes over at the
 /// next regular check.
@@ -15,7 +16,7 @@ const CATCH_UP_MS: i64 = 3_000;
 
 /// The start of a whole cluster, until the preferred leaders lead.
 #[derive(Debug)]
-pub(in crate::broker) struct ClusterStartup {
+pub(crate) struct ClusterStartup {
     /// How many brokers start together.
     brokers: usize,
     /// Registrations before this offset are from earlier runs.
@@ -43,7 +44,7 @@ fn preferred_leaders_lead(image: &Image) -> bool {
 
 impl Control {
     /// When the wait for preferred leaders ends.
-    pub(in crate::broker) fn startup_deadline(&self) -> Option<Time> {
+    pub(crate) fn startup_deadline(&self) -> Option<Time> {
         self.startup.as_ref()?.deadline
     }
 }

@@ -7,23 +7,24 @@
 
 use std::collections::BTreeSet;
 
-use super::Control;
-use crate::broker::Broker;
-use crate::broker::node::Node;
-use crate::broker::replicas::partition::PartitionKey;
-use crate::ids::{BrokerId, Offset, Time};
-use crate::inspect::EventKind;
-use crate::metadata::{
+use klar_base::ids::{BrokerId, Offset, Time};
+use klar_inspect::EventKind;
+use klar_replica::Leaving;
+use klar_state::metadata::{
     BrokerImage, LeaderRecovery, PartitionChange, PartitionImage, Record, Resource,
 };
-use crate::replica::Leaving;
+
+use super::Control;
+use crate::Broker;
+use crate::node::Node;
+use crate::replicas::partition::PartitionKey;
 
 /// Partitions that one step of applied metadata reports one by one.
 const PARTITIONS_TOLD: u64 = 256;
 
 /// What one step of applied metadata has reported.
 #[derive(Debug, Default)]
-pub(in crate::broker) struct Telling {
+pub(crate) struct Telling {
     told: u64,
     untold: u64,
     /// Of the first event that was left out.
@@ -132,7 +133,7 @@ impl Node {
             return;
         }
         let effective = |overrides: &std::collections::BTreeMap<String, String>| {
-            let row = crate::metadata::configs::topic_row(name)?;
+            let row = klar_state::metadata::configs::topic_row(name)?;
             self.settings
                 .topic_config(&self.image, overrides, row)
                 .value
@@ -192,7 +193,7 @@ impl Broker {
         cause: Option<&str>,
         telling: &mut Telling,
     ) {
-        let index = crate::ids::PartitionIndex(key.1);
+        let index = klar_base::ids::PartitionIndex(key.1);
         let Some(topic) = self.node.image.topic(key.0) else {
             return;
         };
@@ -244,7 +245,7 @@ impl Broker {
         {
             self.node.note(EventKind::IsrChanged {
                 topic,
-                partition: crate::ids::PartitionIndex(key.1),
+                partition: klar_base::ids::PartitionIndex(key.1),
                 from: was.into_iter().collect(),
                 to: is.into_iter().collect(),
                 cause,
@@ -288,7 +289,7 @@ impl Broker {
 
 /// The events with which the controller reports a change to one partition.
 fn decided(
-    (topic, partition): (String, crate::ids::PartitionIndex),
+    (topic, partition): (String, klar_base::ids::PartitionIndex),
     before: &PartitionImage,
     after: &PartitionImage,
     change: &PartitionChange,

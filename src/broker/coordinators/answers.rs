@@ -1,26 +1,27 @@
 //! The answers of a group's coordinator. They may wait, and turn into errors meanwhile.
 
-use crate::broker::api::txn_offset_commit;
-use crate::broker::dispatch::{Answer, Answered, Asked};
-use crate::group::{Joined, Refusal, Reply, Synced};
-use crate::wire::ErrorCode;
-use crate::wire::messages::consumer_group_describe::ConsumerGroupDescribeResponse;
-use crate::wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatResponse;
-use crate::wire::messages::delete_groups::DeleteGroupsResponse;
-use crate::wire::messages::heartbeat::HeartbeatResponse;
-use crate::wire::messages::join_group::{JoinGroupResponse, JoinGroupResponseMember};
-use crate::wire::messages::leave_group::LeaveGroupResponse;
-use crate::wire::messages::offset_commit::OffsetCommitResponse;
-use crate::wire::messages::offset_delete::OffsetDeleteResponse;
-use crate::wire::messages::offset_fetch::OffsetFetchResponse;
-use crate::wire::messages::sync_group::SyncGroupResponse;
+use klar_state::group::{Joined, Refusal, Reply, Synced};
+use klar_wire::ErrorCode;
+use klar_wire::messages::consumer_group_describe::ConsumerGroupDescribeResponse;
+use klar_wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatResponse;
+use klar_wire::messages::delete_groups::DeleteGroupsResponse;
+use klar_wire::messages::heartbeat::HeartbeatResponse;
+use klar_wire::messages::join_group::{JoinGroupResponse, JoinGroupResponseMember};
+use klar_wire::messages::leave_group::LeaveGroupResponse;
+use klar_wire::messages::offset_commit::OffsetCommitResponse;
+use klar_wire::messages::offset_delete::OffsetDeleteResponse;
+use klar_wire::messages::offset_fetch::OffsetFetchResponse;
+use klar_wire::messages::sync_group::SyncGroupResponse;
+
+use crate::api::txn_offset_commit;
+use crate::dispatch::{Answer, Answered, Asked};
 
 /// First version in which a response may leave the protocol's name out.
 const NAMELESS: i16 = 7;
 
 /// A response on its way.
 #[derive(Debug)]
-pub(in crate::broker) enum GroupAnswer {
+pub(crate) enum GroupAnswer {
     Join(Box<JoinGroupResponse>),
     Sync(SyncGroupResponse),
     Heartbeat(HeartbeatResponse),
@@ -36,7 +37,7 @@ pub(in crate::broker) enum GroupAnswer {
 }
 
 /// Kafka's code for a refusal.
-pub(in crate::broker) fn refusal_code(refusal: Refusal) -> ErrorCode {
+pub(crate) fn refusal_code(refusal: Refusal) -> ErrorCode {
     match refusal {
         Refusal::InvalidGroupId => ErrorCode::InvalidGroupId,
         Refusal::InvalidSessionTimeout => ErrorCode::InvalidSessionTimeout,
@@ -66,7 +67,7 @@ pub(in crate::broker) fn refusal_code(refusal: Refusal) -> ErrorCode {
 }
 
 /// The code for an outcome.
-pub(in crate::broker) fn code_of<T>(outcome: &Result<T, Refusal>) -> i16 {
+pub(crate) fn code_of<T>(outcome: &Result<T, Refusal>) -> i16 {
     match outcome {
         Ok(_) => 0,
         Err(refusal) => refusal_code(*refusal).code(),
@@ -74,7 +75,7 @@ pub(in crate::broker) fn code_of<T>(outcome: &Result<T, Refusal>) -> i16 {
 }
 
 /// The response to whoever waited for a group's rebalance.
-pub(in crate::broker) fn answer_to(asked: &Asked, reply: Reply) -> GroupAnswer {
+pub(crate) fn answer_to(asked: &Asked, reply: Reply) -> GroupAnswer {
     match reply {
         Reply::Joined(joined) => GroupAnswer::Join(Box::new(joined_response(*joined))),
         Reply::NotJoined(refusal, id) => {
@@ -182,7 +183,7 @@ impl GroupAnswer {
                     group.error_code = code;
                     group.topics.clear();
                 }
-                None => crate::broker::api::offset_fetch::fail(response, code),
+                None => crate::api::offset_fetch::fail(response, code),
             },
             GroupAnswer::DeleteGroups(response) => {
                 if let Some(result) = response.results.get_mut(place) {

@@ -10,17 +10,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::broker::Broker;
-use crate::broker::effect::PeerLane;
-use crate::broker::peers::Purpose;
-use crate::ids::{BrokerId, PartitionIndex, ProducerEpoch, ProducerId, Time};
-use crate::metadata::Image;
-use crate::storage::{BrokerDir, Disk};
-use crate::txn::{STATE_TOPIC, Target, Turn};
-use crate::wire::Reader;
-use crate::wire::messages::describe_producers::{
+use klar_base::ids::{BrokerId, PartitionIndex, ProducerEpoch, ProducerId, Time};
+use klar_state::metadata::Image;
+use klar_state::txn::{STATE_TOPIC, Target, Turn};
+use klar_storage::{BrokerDir, Disk};
+use klar_wire::Reader;
+use klar_wire::messages::describe_producers::{
     DescribeProducersRequest, DescribeProducersResponse, TopicRequest,
 };
+
+use crate::Broker;
+use crate::effect::PeerLane;
+use crate::peers::Purpose;
 
 /// Has no content.
 const UNCHECKED_FILE: &str = "producer-epochs-unchecked";
@@ -33,7 +34,7 @@ const MAX_WAIT_MS: i64 = 2_000;
 
 /// What this broker knows of the epochs in all partitions.
 #[derive(Debug, Default)]
-pub(in crate::broker) struct EpochRecovery {
+pub(crate) struct EpochRecovery {
     /// The last run did not stop cleanly, and no replica was asked yet.
     is_needed: bool,
     /// The last run left [`UNCHECKED_FILE`].
@@ -49,7 +50,7 @@ pub(in crate::broker) struct EpochRecovery {
 
 /// Whether the next epoch of a transactional id is known to be unused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::broker) enum EpochSafety {
+pub(crate) enum EpochSafety {
     Safe,
     /// Replicas are being asked.
     Pending,
@@ -141,7 +142,7 @@ fn request_of(targets: &[Target]) -> DescribeProducersRequest {
 
 impl Broker {
     /// Call it before a stop is marked as clean.
-    pub(in crate::broker) fn save_epoch_recovery(&mut self) -> Result<(), String> {
+    pub(crate) fn save_epoch_recovery(&mut self) -> Result<(), String> {
         let (recovery, node) = (&self.transactions.recovery, &mut self.node);
         let may_have_ids =
             !self.control.has_joined() || node.image.topic_named(STATE_TOPIC).is_some();
@@ -198,12 +199,7 @@ impl Broker {
     }
 
     /// A replica's response to DescribeProducers. A partition with an error is asked again.
-    pub(in crate::broker) fn on_producers_described(
-        &mut self,
-        now: Time,
-        from: BrokerId,
-        mut body: Reader,
-    ) {
+    pub(crate) fn on_producers_described(&mut self, now: Time, from: BrokerId, mut body: Reader) {
         let transactions = &mut self.transactions;
         transactions.markers_due = true;
         let recovery = &mut transactions.recovery;

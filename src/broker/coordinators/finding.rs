@@ -1,19 +1,20 @@
 //! Which broker coordinates what, and the internal topics that decide it: each is made when somebody first looks for a
 //! coordinator.
 
+use klar_base::ids::{BrokerId, PartitionIndex};
+use klar_state::group::{OFFSETS_TOPIC, Refusal, partition_of};
+use klar_state::metadata::decide::{NewTopic, create_topic};
+use klar_state::txn::STATE_TOPIC;
+
 use super::groups::NotHere;
 use super::loading::{Shards, Stage, State};
-use crate::broker::Broker;
-use crate::broker::dispatch::Asked;
-use crate::broker::node::Node;
-use crate::group::{OFFSETS_TOPIC, Refusal, partition_of};
-use crate::ids::{BrokerId, PartitionIndex};
-use crate::metadata::decide::{NewTopic, create_topic};
-use crate::txn::STATE_TOPIC;
+use crate::Broker;
+use crate::dispatch::Asked;
+use crate::node::Node;
 
 /// An internal topic as it is made.
 #[derive(Debug)]
-pub(in crate::broker) struct InternalTopic {
+pub(crate) struct InternalTopic {
     pub name: &'static str,
     /// The settings for its partitions, replicas and segments.
     partitions: &'static str,
@@ -26,7 +27,7 @@ pub(in crate::broker) struct InternalTopic {
     about: &'static str,
 }
 
-pub(in crate::broker) const GROUPS: InternalTopic = InternalTopic {
+pub(crate) const GROUPS: InternalTopic = InternalTopic {
     name: OFFSETS_TOPIC,
     partitions: "offsets.topic.num.partitions",
     replication_factor: "offsets.topic.replication.factor",
@@ -39,7 +40,7 @@ pub(in crate::broker) const GROUPS: InternalTopic = InternalTopic {
     about: "group",
 };
 
-pub(in crate::broker) const TRANSACTIONS: InternalTopic = InternalTopic {
+pub(crate) const TRANSACTIONS: InternalTopic = InternalTopic {
     name: STATE_TOPIC,
     partitions: "transaction.state.log.num.partitions",
     replication_factor: "transaction.state.log.replication.factor",
@@ -85,7 +86,7 @@ impl InternalTopic {
 
 impl Broker {
     /// Who coordinates what has this name, as the image says; `None` while nobody leads.
-    pub(in crate::broker) fn coordinator_of(&self, topic: &str, name: &str) -> Option<BrokerId> {
+    pub(crate) fn coordinator_of(&self, topic: &str, name: &str) -> Option<BrokerId> {
         let topic = self.node.image.topic_named(topic)?;
         let partitions = i32::try_from(topic.partitions.len()).ok()?;
         let index = PartitionIndex(partition_of(name, partitions));
@@ -124,7 +125,7 @@ impl Broker {
     }
 
     /// Makes an internal topic unless it is there.
-    pub(in crate::broker) fn make_internal_topic(&mut self, asked: &Asked, topic: &InternalTopic) {
+    pub(crate) fn make_internal_topic(&mut self, asked: &Asked, topic: &InternalTopic) {
         if self.node.image.topic_named(topic.name).is_some() {
             return;
         }

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::broker::node::Node;
-use crate::group::{Assignor, GroupConfig, MigrationPolicy, OwnTimes};
-use crate::metadata::Resource;
+use klar_state::group::{Assignor, GroupConfig, MigrationPolicy, OwnTimes};
+use klar_state::metadata::Resource;
+
+use crate::node::Node;
 
 /// The settings of all coordinators on this broker.
 pub(super) fn group_config(node: &Node) -> Arc<GroupConfig> {

@@ -11,28 +11,29 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use klar_base::ids::{ConnectionId, ProducerId, Time};
+use klar_base::plants::{Plant, planted};
+use klar_inspect::EventKind;
+use klar_state::group::{
+    Caller, MAX_TEXT_BYTES, News, OFFSETS_TOPIC, Producer, Record, Refusal, Reply, Shard, Turn,
+};
+use klar_wire::ApiKey;
+
 use super::group_config::group_config;
 use super::loading::{Shards, Stage, State};
 use super::waits::Gate;
-use crate::broker::Broker;
-use crate::broker::dispatch::Asked;
-use crate::broker::replicas::partition::PartitionKey;
-use crate::group::{
-    Caller, MAX_TEXT_BYTES, News, OFFSETS_TOPIC, Producer, Record, Refusal, Reply, Shard, Turn,
-};
-use crate::ids::{ConnectionId, ProducerId, Time};
-use crate::inspect::EventKind;
-use crate::plants::{Plant, planted};
-use crate::wire::ApiKey;
+use crate::Broker;
+use crate::dispatch::Asked;
+use crate::replicas::partition::PartitionKey;
 
 /// Milliseconds a request waits for its coordinator to be there.
-pub(in crate::broker) const PATIENCE_MS: i64 = 1_000;
+pub(crate) const PATIENCE_MS: i64 = 1_000;
 /// How many groups, or partitions, one request may name again.
 const MAX_NAMED_AGAIN: usize = 10;
 
 /// Everything this broker coordinates, by partition of `__consumer_offsets`.
 #[derive(Debug, Default)]
-pub(in crate::broker) struct Groups {
+pub(crate) struct Groups {
     pub(super) led: Shards<Shard>,
     /// Topics that are gone, with what was committed for them.
     pub(super) topics_gone: BTreeSet<String>,
@@ -40,7 +41,7 @@ pub(in crate::broker) struct Groups {
 
 /// Why a group's request is not answered here and now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::broker) enum NotHere {
+pub(crate) enum NotHere {
     /// It may be soon.
     Later,
     Refused(Refusal),
@@ -49,7 +50,7 @@ pub(in crate::broker) enum NotHere {
 /// What a request has named so far: groups, or partitions. Only a few are answered again, so an answer is not much larger
 /// than what is kept, however short the request.
 #[derive(Debug)]
-pub(in crate::broker) struct Named<T> {
+pub(crate) struct Named<T> {
     before: BTreeSet<T>,
     again: usize,
 }
@@ -158,11 +159,7 @@ impl Groups {
 
 impl Broker {
     /// The partition a group belongs to, if this broker coordinates it.
-    pub(in crate::broker) fn coordinated(
-        &self,
-        asked: &Asked,
-        group: &str,
-    ) -> Result<i32, NotHere> {
+    pub(crate) fn coordinated(&self, asked: &Asked, group: &str) -> Result<i32, NotHere> {
         // Consumers without a group could always commit under the empty name, as in Kafka.
         let nameless = matches!(
             asked.api,
@@ -179,7 +176,7 @@ impl Broker {
 
     /// Carries a verb out on the groups of a partition, and what it came to. Returns the reply to the one who asked,
     /// unless that comes later, and what must be committed first.
-    pub(in crate::broker) fn on_shard(
+    pub(crate) fn on_shard(
         &mut self,
         asked: &Asked,
         index: i32,
@@ -209,7 +206,7 @@ impl Broker {
     }
 
     /// Reads a partition's groups: what it says is committed once the gate is open.
-    pub(in crate::broker) fn read_shard<T>(
+    pub(crate) fn read_shard<T>(
         &self,
         index: i32,
         place: usize,
@@ -293,12 +290,7 @@ impl Broker {
 
     /// The marker of a producer's transaction was appended to this partition. Only the coordinator of the groups in it
     /// has to know; one that still reads the partition will come to it.
-    pub(in crate::broker) fn on_marker(
-        &mut self,
-        key: PartitionKey,
-        producer: ProducerId,
-        committed: bool,
-    ) {
+    pub(crate) fn on_marker(&mut self, key: PartitionKey, producer: ProducerId, committed: bool) {
         let coordinator = self.groups.led.by_partition.get_mut(&key.1);
         let coordinator = coordinator.filter(|c| c.key == key && c.stage == Stage::Active);
         let partition = self.replicas.partition(key);
@@ -376,7 +368,7 @@ impl Broker {
     }
 
     /// What time does to groups.
-    pub(in crate::broker) fn tick_groups(&mut self, now: Time) {
+    pub(crate) fn tick_groups(&mut self, now: Time) {
         for index in self.groups.led.on_tick(now) {
             if !self.may_write(&self.groups.led, index) {
                 // Members are not thrown out while nobody can write that they are.
@@ -409,7 +401,7 @@ impl Broker {
     }
 
     /// When a coordinator wants to be looked after.
-    pub(in crate::broker) fn groups_wakeup(&self) -> Option<Time> {
+    pub(crate) fn groups_wakeup(&self) -> Option<Time> {
         self.groups.led.next_wakeup()
     }
 

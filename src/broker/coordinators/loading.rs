@@ -6,15 +6,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::broker::node::Node;
-use crate::broker::replicas::Replicas;
-use crate::broker::replicas::partition::{PartitionKey, Topic};
-use crate::broker::replicas::roles::partition_of;
-use crate::ids::{LeaderEpoch, Offset, PartitionIndex, ProducerId, Time};
-use crate::inspect::{CoordinatorLoad, EventKind};
-use crate::plants::{Plant, planted};
-use crate::storage::Log;
-use crate::wire::records::{BatchView, ControlType, batches};
+use klar_base::ids::{LeaderEpoch, Offset, PartitionIndex, ProducerId, Time};
+use klar_base::plants::{Plant, planted};
+use klar_inspect::{CoordinatorLoad, EventKind};
+use klar_storage::Log;
+use klar_wire::records::{BatchView, ControlType, batches};
+
+use crate::node::Node;
+use crate::replicas::Replicas;
+use crate::replicas::partition::{PartitionKey, Topic};
+use crate::replicas::roles::partition_of;
 
 /// Bytes read in one verb.
 const LOAD_BYTES: usize = 4 * 1024 * 1024;
@@ -24,7 +25,7 @@ const MAX_BATCH_BYTES: usize = 64 * 1024 * 1024;
 const RETRY_MS: i64 = 200;
 
 /// What a coordinator keeps of one partition.
-pub(in crate::broker) trait State {
+pub(crate) trait State {
     /// The internal topic whose records rebuild it.
     const TOPIC: &'static str;
     /// What those records are about, for events.
@@ -64,7 +65,7 @@ pub(in crate::broker) trait State {
 
 /// The partitions of one internal topic that this broker coordinates.
 #[derive(Debug)]
-pub(in crate::broker) struct Shards<S> {
+pub(crate) struct Shards<S> {
     pub by_partition: BTreeMap<i32, Coordinator<S>>,
     /// Partitions that are being read.
     loading: BTreeSet<i32>,
@@ -80,7 +81,7 @@ pub(in crate::broker) struct Shards<S> {
 
 /// One partition of an internal topic that this broker leads.
 #[derive(Debug)]
-pub(in crate::broker) struct Coordinator<S> {
+pub(crate) struct Coordinator<S> {
     pub key: PartitionKey,
     pub epoch: LeaderEpoch,
     pub stage: Stage,
@@ -94,7 +95,7 @@ pub(in crate::broker) struct Coordinator<S> {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::broker) enum Stage {
+pub(crate) enum Stage {
     /// It is read up to there.
     Loading(Offset),
     Active,

@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use crate::broker::Broker;
-use crate::broker::effect::PeerLane;
-use crate::broker::peers::Purpose;
-use crate::ids::{BrokerId, PartitionIndex, Time};
-use crate::txn::{Led, Marker, Target};
-use crate::wire::messages::write_txn_markers::{
+use klar_base::ids::{BrokerId, PartitionIndex, Time};
+use klar_state::txn::{Led, Marker, Target};
+use klar_wire::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
-use crate::wire::{ErrorCode, Reader};
+use klar_wire::{ErrorCode, Reader};
+
+use crate::Broker;
+use crate::effect::PeerLane;
+use crate::peers::Purpose;
 
 /// The version brokers speak among themselves: the first that names the producer's transaction version.
 const VERSION: i16 = 2;
@@ -85,7 +86,7 @@ impl Broker {
     }
 
     /// A leader answered which partitions have their markers.
-    pub(in crate::broker) fn on_markers_answer(
+    pub(crate) fn on_markers_answer(
         &mut self,
         now: Time,
         markers: &[Marker],
@@ -114,7 +115,7 @@ impl Broker {
     }
 
     /// Nobody knows which of these markers are written.
-    pub(in crate::broker) fn on_markers_lost(&mut self, now: Time, markers: &[Marker]) {
+    pub(crate) fn on_markers_lost(&mut self, now: Time, markers: &[Marker]) {
         for marker in markers {
             for target in &marker.targets {
                 self.transactions.markers.on_lost(now, marker, target);

@@ -17,9 +17,10 @@ pub(super) mod transactions;
 pub(super) mod waits;
 mod writing;
 
+use klar_base::ids::Time;
+use klar_inspect::CoordinatorLoad;
+
 use super::Broker;
-use crate::ids::Time;
-use crate::inspect::CoordinatorLoad;
 
 impl Broker {
     /// What every verb does for coordinators at its end.

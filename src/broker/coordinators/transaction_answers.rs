@@ -1,25 +1,24 @@
 //! The answers of a transaction's coordinator. They may wait, and turn into errors meanwhile.
 
-use super::answers::refusal_code;
-use crate::broker::dispatch::{Answer, Answered, Asked};
-use crate::group;
-use crate::txn::Refusal;
-use crate::wire::ErrorCode;
-use crate::wire::messages::add_offsets_to_txn::AddOffsetsToTxnResponse;
-use crate::wire::messages::add_partitions_to_txn::{
+use klar_state::group;
+use klar_state::txn::Refusal;
+use klar_wire::ErrorCode;
+use klar_wire::messages::add_offsets_to_txn::AddOffsetsToTxnResponse;
+use klar_wire::messages::add_partitions_to_txn::{
     AddPartitionsToTxnResponse, AddPartitionsToTxnTopicResult,
 };
-use crate::wire::messages::describe_transactions::{
-    DescribeTransactionsResponse, TransactionState,
-};
-use crate::wire::messages::end_txn::EndTxnResponse;
-use crate::wire::messages::init_producer_id::InitProducerIdResponse;
+use klar_wire::messages::describe_transactions::{DescribeTransactionsResponse, TransactionState};
+use klar_wire::messages::end_txn::EndTxnResponse;
+use klar_wire::messages::init_producer_id::InitProducerIdResponse;
+
+use super::answers::refusal_code;
+use crate::dispatch::{Answer, Answered, Asked};
 
 const NONE: i64 = -1;
 
 /// A response on its way.
 #[derive(Debug)]
-pub(in crate::broker) enum TransactionAnswer {
+pub(crate) enum TransactionAnswer {
     Init(InitProducerIdResponse),
     AddPartitions(AddPartitionsToTxnResponse),
     AddOffsets(AddOffsetsToTxnResponse),
@@ -28,7 +27,7 @@ pub(in crate::broker) enum TransactionAnswer {
 }
 
 /// Kafka's code for a refusal.
-pub(in crate::broker) fn transaction_code(refusal: Refusal) -> ErrorCode {
+pub(crate) fn transaction_code(refusal: Refusal) -> ErrorCode {
     match refusal {
         Refusal::InvalidId | Refusal::TooManyPartitions => ErrorCode::InvalidRequest,
         Refusal::InvalidTimeout => ErrorCode::InvalidTransactionTimeout,
@@ -44,11 +43,7 @@ pub(in crate::broker) fn transaction_code(refusal: Refusal) -> ErrorCode {
 }
 
 /// The code for an outcome. Versions before `knows_fenced` call a fenced producer INVALID_PRODUCER_EPOCH.
-pub(in crate::broker) fn code_in<T>(
-    version: i16,
-    knows_fenced: i16,
-    outcome: &Result<T, ErrorCode>,
-) -> i16 {
+pub(crate) fn code_in<T>(version: i16, knows_fenced: i16, outcome: &Result<T, ErrorCode>) -> i16 {
     match outcome {
         Ok(_) => ErrorCode::None.code(),
         Err(ErrorCode::ProducerFenced) if version < knows_fenced => {

@@ -10,24 +10,25 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use klar_base::ids::{Offset, ProducerId, Time};
+use klar_base::plants::{Plant, planted};
+use klar_inspect::EventKind;
+use klar_state::txn::{
+    Caller, Markers, News, Record, Refusal, STATE_TOPIC, Shard, TransactionConfig, Turn,
+};
+use klar_wire::{ApiKey, ErrorCode};
+
 use super::answers::refusal_code;
 use super::epoch_recovery::EpochRecovery;
 use super::groups::NotHere;
 use super::loading::{Shards, State};
 use super::transaction_answers::transaction_code;
 use super::waits::Gate;
-use crate::broker::Broker;
-use crate::broker::api::add_partitions_to_txn::BATCHED;
-use crate::broker::dispatch::Asked;
-use crate::broker::event_rate::EventRate;
-use crate::broker::node::Node;
-use crate::ids::{Offset, ProducerId, Time};
-use crate::inspect::EventKind;
-use crate::plants::{Plant, planted};
-use crate::txn::{
-    Caller, Markers, News, Record, Refusal, STATE_TOPIC, Shard, TransactionConfig, Turn,
-};
-use crate::wire::{ApiKey, ErrorCode};
+use crate::Broker;
+use crate::api::add_partitions_to_txn::BATCHED;
+use crate::dispatch::Asked;
+use crate::event_rate::EventRate;
+use crate::node::Node;
 
 /// Milliseconds a client's request waits for the transaction before to end.
 const ENDING_MS: i64 = 100;
@@ -36,20 +37,20 @@ const ENDING_BROKER_MS: i64 = 20;
 
 /// Everything this broker coordinates, by partition of `__transaction_state`.
 #[derive(Debug, Default)]
-pub(in crate::broker) struct Transactions {
+pub(crate) struct Transactions {
     pub(super) led: Shards<Shard>,
     /// Decided transactions by partition, each with the offset below which everything is to be committed first.
     decided: BTreeMap<i32, VecDeque<(Offset, String)>>,
     pub(super) markers: Markers,
     /// There may be markers to be sent.
-    pub(in crate::broker) markers_due: bool,
-    pub(in crate::broker) recovery: EpochRecovery,
+    pub(crate) markers_due: bool,
+    pub(crate) recovery: EpochRecovery,
     fenced: EventRate,
     timed_out: EventRate,
 }
 
 /// A request's outcome, and what must be committed before it is told.
-pub(in crate::broker) type Outcome<T> = (Result<T, ErrorCode>, Vec<Gate>);
+pub(crate) type Outcome<T> = (Result<T, ErrorCode>, Vec<Gate>);
 
 impl State for Shard {
     const TOPIC: &'static str = STATE_TOPIC;
@@ -113,7 +114,7 @@ impl Transactions {
 }
 
 /// The settings of all coordinators on this broker.
-pub(in crate::broker) fn transaction_config(node: &Node) -> Arc<TransactionConfig> {
+pub(crate) fn transaction_config(node: &Node) -> Arc<TransactionConfig> {
     let max_timeout_ms = node.number("transaction.max.timeout.ms");
     Arc::new(TransactionConfig {
         max_timeout_ms: i32::try_from(max_timeout_ms).unwrap_or(i32::MAX),
@@ -138,7 +139,7 @@ fn may_wait(asked: &Asked) -> bool {
 
 impl Broker {
     /// Carries a verb out on the coordinator of a transactional id. `None`: it will be there, or able to, soon.
-    pub(in crate::broker) fn on_transaction<T>(
+    pub(crate) fn on_transaction<T>(
         &mut self,
         asked: &Asked,
         id: &str,
@@ -193,7 +194,7 @@ impl Broker {
     }
 
     /// Reads what a transactional id's coordinator has. `None`: it will be there soon.
-    pub(in crate::broker) fn read_transaction<T>(
+    pub(crate) fn read_transaction<T>(
         &self,
         asked: &Asked,
         (id, place): (&str, usize),
@@ -397,7 +398,7 @@ impl Broker {
     }
 
     /// What time does to transactions.
-    pub(in crate::broker) fn tick_transactions(&mut self, now: Time) {
+    pub(crate) fn tick_transactions(&mut self, now: Time) {
         let markers = self.transactions.markers.next_wakeup();
         self.transactions.markers_due |= markers.is_some_and(|at| at <= now);
         for index in self.transactions.led.on_tick(now) {
@@ -419,7 +420,7 @@ impl Broker {
     }
 
     /// When a coordinator of transactions wants to be looked after.
-    pub(in crate::broker) fn transactions_wakeup(&self) -> Option<Time> {
+    pub(crate) fn transactions_wakeup(&self) -> Option<Time> {
         let wakeup = self.transactions.led.next_wakeup();
         let markers = self.transactions.markers.next_wakeup();
         let recovery = self.transactions.recovery.next_wakeup();

@@ -3,21 +3,22 @@
 
 use std::collections::BTreeSet;
 
+use klar_base::ids::{ConnectionId, LeaderEpoch, Offset, Time};
+use klar_base::plants::{Plant, planted};
+use klar_state::group::{Refusal, Reply};
+use klar_wire::ApiKey;
+
 use super::answers::{GroupAnswer, answer_to};
 use super::loading::{Coordinator, leads};
 use super::transaction_answers::TransactionAnswer;
-use crate::broker::Broker;
-use crate::broker::dispatch::{Answered, Asked};
-use crate::broker::parked::Waiting;
-use crate::broker::replicas::partition::{Partition, PartitionKey};
-use crate::group::{Refusal, Reply};
-use crate::ids::{ConnectionId, LeaderEpoch, Offset, Time};
-use crate::plants::{Plant, planted};
-use crate::wire::ApiKey;
+use crate::Broker;
+use crate::dispatch::{Answered, Asked};
+use crate::parked::Waiting;
+use crate::replicas::partition::{Partition, PartitionKey};
 
 /// Who waits for a coordinator, or for what it wrote.
 #[derive(Debug, Default)]
-pub(in crate::broker) struct Waits {
+pub(crate) struct Waits {
     /// Requests that wait for their coordinator.
     later: BTreeSet<ConnectionId>,
     /// Answers whose records are not committed yet.
@@ -28,14 +29,14 @@ pub(in crate::broker) struct Waits {
 
 /// An answer on its way, of one coordinator or the other.
 #[derive(Debug)]
-pub(in crate::broker) enum Held {
+pub(crate) enum Held {
     Group(GroupAnswer),
     Transaction(TransactionAnswer),
 }
 
 /// An answer that waits for a rebalance, or for what it reveals to be committed.
 #[derive(Debug)]
-pub(in crate::broker) struct GroupWait {
+pub(crate) struct GroupWait {
     pub asked: Asked,
     /// `None` while the group has not answered.
     pub answer: Option<Held>,
@@ -46,7 +47,7 @@ pub(in crate::broker) struct GroupWait {
 
 /// What must be committed before an answer leaves.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::broker) struct Gate {
+pub(crate) struct Gate {
     /// Of the internal topic that has the records.
     pub partition: PartitionKey,
     pub epoch: LeaderEpoch,
@@ -147,7 +148,7 @@ impl Broker {
     }
 
     /// Has a request wait for its group.
-    pub(in crate::broker) fn await_group(&mut self, asked: &Asked) {
+    pub(crate) fn await_group(&mut self, asked: &Asked) {
         let wait = GroupWait {
             asked: asked.clone(),
             answer: None,
@@ -159,7 +160,7 @@ impl Broker {
     }
 
     /// Sends an answer once everything it reveals is committed.
-    pub(in crate::broker) fn answer_once_committed(
+    pub(crate) fn answer_once_committed(
         &mut self,
         asked: &Asked,
         answer: impl Into<Held>,
@@ -239,7 +240,7 @@ impl Broker {
     }
 
     /// An answer has waited for its records as long as it may: nobody knows whether they will be committed.
-    pub(in crate::broker) fn time_group_out(&mut self, now: Time, connection: ConnectionId) {
+    pub(crate) fn time_group_out(&mut self, now: Time, connection: ConnectionId) {
         self.waits.gated.remove(&connection);
         let Some(Waiting::Group(mut wait)) = self.parked.take(connection) else {
             return;
@@ -256,7 +257,7 @@ impl Broker {
     }
 
     /// Keeps a request until its coordinator is there.
-    pub(in crate::broker) fn keep_for_later(&mut self, asked: &Asked) {
+    pub(crate) fn keep_for_later(&mut self, asked: &Asked) {
         self.waits.later.insert(asked.connection);
         let deadline = asked.patience.get();
         let waiting = Waiting::Later(Box::new(asked.clone()));
@@ -276,12 +277,7 @@ impl Broker {
     }
 
     /// Answers a request that waited for its coordinator. Without patience it gets an answer now, whatever the state.
-    pub(in crate::broker) fn answer_later(
-        &mut self,
-        now: Time,
-        connection: ConnectionId,
-        patient: bool,
-    ) {
+    pub(crate) fn answer_later(&mut self, now: Time, connection: ConnectionId, patient: bool) {
         self.waits.later.remove(&connection);
         if let Some(Waiting::Later(mut asked)) = self.parked.take(connection) {
             asked.now = now;

@@ -1,13 +1,13 @@
 //! Appends what coordinators decide to the partitions of internal topics.
 
 use bytes::Bytes;
+use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Time};
+use klar_wire::EncodeError;
+use klar_wire::records::BatchBuilder;
 
 use super::loading::Shards;
-use crate::broker::Broker;
-use crate::broker::replicas::partition::{PartitionKey, Role};
-use crate::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Time};
-use crate::wire::EncodeError;
-use crate::wire::records::BatchBuilder;
+use crate::Broker;
+use crate::replicas::partition::{PartitionKey, Role};
 
 /// Bytes of records put into one batch where it may end.
 const BATCH_BYTES: usize = 512 * 1024;

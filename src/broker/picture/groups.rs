@@ -3,17 +3,18 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::broker::Broker;
-use crate::group::{
-    ClassicGroup, Committed, ConsumerGroup, ConsumerMember, Group, GroupKind, Member, Partitions,
-    Shard, assigned, subscribed,
-};
-use crate::ids::{BrokerId, PartitionIndex, ProducerId, Time};
-use crate::inspect::{
+use klar_base::ids::{BrokerId, PartitionIndex, ProducerId, Time};
+use klar_inspect::{
     GroupMember, GroupOffset, GroupSnapshot, GroupType, PendingOffset, Reconciliation,
     TopicPartitions,
 };
-use crate::metadata::Image;
+use klar_state::group::{
+    ClassicGroup, Committed, ConsumerGroup, ConsumerMember, Group, GroupKind, Member, Partitions,
+    Shard, assigned, subscribed,
+};
+use klar_state::metadata::Image;
+
+use crate::Broker;
 
 /// What the last picture showed of groups, each with the change it showed.
 #[derive(Debug, Default)]

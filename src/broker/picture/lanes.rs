@@ -7,16 +7,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::Edition;
-use crate::broker::Broker;
-use crate::broker::replicas::partition::PartitionKey;
-use crate::contents::{Window, outcome};
-use crate::ids::{Offset, ProducerId};
-use crate::inspect::{
+use klar_base::ids::{Offset, ProducerId};
+use klar_inspect::{
     LANE_CELLS, Lane, LaneFocus, PICTURE_CELLS, TransactionOutcome, TransactionSpan,
 };
-use crate::storage::{AbortedTransaction, Disk, Log, ReadError};
-use crate::wire::records::batches;
+use klar_state::contents::{Window, outcome};
+use klar_storage::{AbortedTransaction, Disk, Log, ReadError};
+use klar_wire::records::batches;
+
+use super::Edition;
+use crate::Broker;
+use crate::replicas::partition::PartitionKey;
 
 /// Log bytes read for the lanes of one picture.
 const BUDGET_BYTES: usize = 4 * 1024 * 1024;

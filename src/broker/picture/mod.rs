@@ -15,24 +15,25 @@ mod transactions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::broker::Broker;
-use crate::broker::replicas::Unshown;
-use crate::broker::replicas::partition::{Partition, Topic};
-use crate::ids::{BrokerEpoch, LeaderEpoch, Offset, PartitionIndex, Time, TopicId};
-use crate::inspect::{
+use klar_base::ids::{BrokerEpoch, LeaderEpoch, Offset, PartitionIndex, Time, TopicId};
+use klar_inspect::{
     BrokerSnapshot, BrokerState, ConfigValue, ConnectionSnapshot, CoordinatorLoad, Focus,
     GroupSnapshot, InFlight, Lane, QuorumSnapshot, RecordAnswer, RegistrationSnapshot,
     SegmentDetail, TopicSnapshot, Totals,
 };
-use crate::metadata::decide::is_internal;
-use crate::metadata::{ConfigSource, TopicImage};
-use crate::storage::Log;
+use klar_state::metadata::decide::is_internal;
+use klar_state::metadata::{ConfigSource, TopicImage};
+use klar_storage::Log;
 use lanes::LaneCache;
 use record::RecordCache;
 use replicas::show_partition;
 use segment::SegmentCache;
 pub use transactions::ShownTransaction;
 use transactions::TransactionCache;
+
+use crate::Broker;
+use crate::replicas::Unshown;
+use crate::replicas::partition::{Partition, Topic};
 
 /// One broker at one moment. What did not change since the last picture is the same allocation.
 #[derive(Debug, Clone)]
@@ -59,13 +60,13 @@ pub struct BrokerPicture {
     pub registrations: Vec<RegistrationSnapshot>,
     /// What this broker asked others, then what clients asked it; at most [`IN_FLIGHT_SHOWN`].
     ///
-    /// [`IN_FLIGHT_SHOWN`]: crate::inspect::IN_FLIGHT_SHOWN
+    /// [`IN_FLIGHT_SHOWN`]: klar_inspect::IN_FLIGHT_SHOWN
     pub in_flight: Vec<InFlight>,
     /// The newest first, at most [`CONNECTIONS_SHOWN`].
     pub connections: Arc<Vec<ConnectionSnapshot>>,
     /// Clients' connections that ended, oldest first, at most [`GONE_KEPT`].
     ///
-    /// [`GONE_KEPT`]: crate::inspect::GONE_KEPT
+    /// [`GONE_KEPT`]: klar_inspect::GONE_KEPT
     pub gone: Arc<Vec<ConnectionSnapshot>>,
     pub lanes: Vec<Arc<Lane>>,
     pub record: Option<Arc<RecordAnswer>>,

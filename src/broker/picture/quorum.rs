@@ -1,15 +1,16 @@
 //! What a broker shows of the quorum, of the brokers in its metadata, and of requests without an answer.
 
-use crate::broker::Broker;
-use crate::broker::parked::Waiting;
-use crate::broker::replicas::partition::PartitionKey;
-use crate::ids::{ConnectionId, Offset, PartitionIndex, Time};
-use crate::inspect::{
+use klar_base::ids::{ConnectionId, Offset, PartitionIndex, Time};
+use klar_inspect::{
     Asker, IN_FLIGHT_PARTITIONS, IN_FLIGHT_SHOWN, InFlight, MetadataSnapshot, QuorumReplica,
     QuorumSnapshot, RegistrationSnapshot, WaitsFor,
 };
-use crate::quorum::{QuorumView, ReplicaView};
-use crate::wire::ApiKey;
+use klar_state::quorum::{QuorumView, ReplicaView};
+use klar_wire::ApiKey;
+
+use crate::Broker;
+use crate::parked::Waiting;
+use crate::replicas::partition::PartitionKey;
 
 impl Broker {
     pub(super) fn show_quorum(&self, now: Time) -> QuorumSnapshot {
@@ -29,7 +30,7 @@ impl Broker {
     }
 
     /// The metadata quorum as this broker sees it.
-    pub(in crate::broker) fn quorum_view(&self, now: Time) -> QuorumView {
+    pub(crate) fn quorum_view(&self, now: Time) -> QuorumView {
         self.control
             .see_quorum(&self.node, |quorum, log| quorum.describe(now, log))
     }
@@ -74,7 +75,7 @@ impl Broker {
         let (waits_for, keys) = match waiting {
             Waiting::Fetch(wait) if wait.is_replicas() => return None,
             Waiting::Metadata(_) => return None,
-            _ if !crate::wire::apis::api(api).on_broker => return None,
+            _ if !klar_wire::apis::api(api).on_broker => return None,
             Waiting::Fetch(wait) => (WaitsFor::Records, &wait.watched[..]),
             Waiting::Deletion(wait) => (WaitsFor::Replicas, &wait.waits_at[..]),
             Waiting::Markers(wait) => (WaitsFor::Replicas, &wait.waits_at[..]),

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
+use klar_base::ids::{Offset, Time, TopicId};
+use klar_inspect::{BatchDetail, RecordAnswer, RecordFocus};
+use klar_state::contents::record_in;
+use klar_storage::{Disk, Log};
+use klar_wire::records::BatchView;
+
 use super::Edition;
-use crate::broker::Broker;
-use crate::contents::record_in;
-use crate::ids::{Offset, Time, TopicId};
-use crate::inspect::{BatchDetail, RecordAnswer, RecordFocus};
-use crate::storage::{Disk, Log};
-use crate::wire::records::BatchView;
+use crate::Broker;
 
 /// Milliseconds between two looks at a record that could not be read.
 const LOOK_AGAIN_MS: i64 = 500;

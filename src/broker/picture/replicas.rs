@@ -1,14 +1,15 @@
 //! What a broker shows of its replicas, and, where it leads, of its followers.
 
-use crate::broker::replicas::partition::{Partition, Role};
-use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
-use crate::inspect::{
+use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
+use klar_inspect::{
     EPOCHS_SHOWN, OPEN_TRANSACTIONS, OpenTransaction, PartitionSnapshot, ReplicaSnapshot,
     ReplicaState, Reported, SegmentSnapshot,
 };
-use crate::metadata::{LeaderRecovery, PartitionImage};
-use crate::replica::{FollowerFacts, Leader};
-use crate::storage::{self, Log, SegmentState};
+use klar_replica::{FollowerFacts, Leader};
+use klar_state::metadata::{LeaderRecovery, PartitionImage};
+use klar_storage::{Log, SegmentState};
+
+use crate::replicas::partition::{Partition, Role};
 
 /// A partition as this broker, `me`, knows it.
 pub(super) fn show_partition(
@@ -62,7 +63,7 @@ pub(super) fn show_partition(
     }
 }
 
-fn show_open_transaction(open: storage::OpenTransaction) -> OpenTransaction {
+fn show_open_transaction(open: klar_storage::OpenTransaction) -> OpenTransaction {
     OpenTransaction {
         producer_id: open.producer,
         producer_epoch: open.epoch,

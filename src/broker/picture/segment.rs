@@ -5,14 +5,15 @@
 
 use std::sync::Arc;
 
+use klar_base::ids::{Offset, Time};
+use klar_inspect::{BatchDetail, SEGMENT_BATCHES, SegmentDetail, SegmentFocus};
+use klar_state::contents::batch_detail;
+use klar_storage::{Disk, Log};
+use klar_wire::records::{BatchView, Codec, batches};
+
 use super::Edition;
 use super::record::locate;
-use crate::broker::Broker;
-use crate::contents::batch_detail;
-use crate::ids::{Offset, Time};
-use crate::inspect::{BatchDetail, SEGMENT_BATCHES, SegmentDetail, SegmentFocus};
-use crate::storage::{Disk, Log};
-use crate::wire::records::{BatchView, Codec, batches};
+use crate::Broker;
 
 /// Log bytes read for one detail.
 const BUDGET_BYTES: usize = 8 * 1024 * 1024;

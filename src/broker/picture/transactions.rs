@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::broker::Broker;
-use crate::ids::{BrokerId, PartitionIndex, Time};
-use crate::inspect::{
+use klar_base::ids::{BrokerId, PartitionIndex, Time};
+use klar_inspect::{
     TRANSACTION_PARTITIONS, TRANSACTIONS_SHOWN, TransactionSnapshot, TransactionState,
 };
-use crate::txn::{self, Known};
+use klar_state::txn::{self, Known};
+
+use crate::Broker;
 
 /// A transaction, with the partition of `__transaction_state` it belongs to.
 pub type ShownTransaction = (PartitionIndex, Arc<TransactionSnapshot>);

@@ -3,16 +3,17 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use klar_base::ids::Offset;
+use klar_base::plants::{Plant, planted};
+use klar_storage::{Log, LogState, all_synced};
+
 use super::Replicas;
 use super::partition::{Role, log_key};
-use crate::broker::node::Node;
-use crate::ids::Offset;
-use crate::plants::{Plant, planted};
-use crate::storage::{Log, LogState, all_synced};
+use crate::node::Node;
 
 impl Replicas {
     /// How far each log is synced, by its name in checkpoints.
-    pub(in crate::broker) fn recovery_points(&self) -> BTreeMap<String, Offset> {
+    pub(crate) fn recovery_points(&self) -> BTreeMap<String, Offset> {
         let unopened = self.last_run.unopened();
         let mut points: BTreeMap<String, Offset> = unopened
             .map(|(name, point)| (name.clone(), point))
@@ -39,7 +40,7 @@ impl Replicas {
     ///
     /// Every log writes first. Then all files are synced at once, because a file system combines syncs that come
     /// together.
-    pub(in crate::broker) fn close_clean(
+    pub(crate) fn close_clean(
         &mut self,
         node: &mut Node,
         states: &mut BTreeMap<String, LogState>,

@@ -6,18 +6,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use klar_base::ids::{Offset, PartitionIndex, Time};
+use klar_base::plants::{Plant, planted};
+use klar_inspect::{CleaningRun, CleaningSnapshot, Durability, EventKind};
+use klar_storage::{Cleaning, CleaningRules, Log};
 use rand::Rng as _;
 
 use super::Replicas;
 use super::partition::{Partition, PartitionKey};
 use super::roles::partition_of;
-use crate::broker::Broker;
-use crate::broker::effect::Effect;
-use crate::broker::node::Node;
-use crate::ids::{Offset, PartitionIndex, Time};
-use crate::inspect::{CleaningRun, CleaningSnapshot, Durability, EventKind};
-use crate::plants::{Plant, planted};
-use crate::storage::{Cleaning, CleaningRules, Log};
+use crate::Broker;
+use crate::effect::Effect;
+use crate::node::Node;
 
 /// Milliseconds before a log that could not be compacted is tried again.
 const REST_MS: i64 = 60_000;
@@ -26,7 +26,7 @@ const SETTLE_MS: i64 = 5_000;
 
 /// What the cleaner does and is to do.
 #[derive(Debug)]
-pub(in crate::broker) struct Cleaner {
+pub(crate) struct Cleaner {
     /// When to look for a dirty log.
     due: Time,
     /// Runs begun so far.
@@ -70,7 +70,7 @@ struct Asker {
 
 /// What the cleaner did to a partition since the broker started.
 #[derive(Debug, Default)]
-pub(in crate::broker) struct Cleaned {
+pub(crate) struct Cleaned {
     /// Of the run under way, in thousandths.
     progress: Option<u16>,
     last_run: Option<CleaningRun>,
@@ -125,7 +125,7 @@ impl Partition {
     }
 
     /// What the cleaner makes of it; `None` if it is not compacted.
-    pub(in crate::broker) fn show_cleaning(&self, now: Time) -> Option<CleaningSnapshot> {
+    pub(crate) fn show_cleaning(&self, now: Time) -> Option<CleaningSnapshot> {
         let log = self.log.as_ref()?;
         let cleanable = log.cleanable(now, self.settled(log, false))?;
         Some(CleaningSnapshot {
@@ -142,7 +142,7 @@ impl Partition {
 
 impl Replicas {
     /// Begins the next run if it is time and none is under way. Call at the end of every verb.
-    pub(in crate::broker) fn drive_cleaner(&mut self, node: &mut Node, now: Time) {
+    pub(crate) fn drive_cleaner(&mut self, node: &mut Node, now: Time) {
         let cleaner = &self.cleaner;
         let wanted = cleaner.due <= now || !cleaner.asked.is_empty();
         if cleaner.running.is_some() || cleaner.closing || !wanted {
@@ -433,7 +433,7 @@ impl Replicas {
     }
 
     /// Begins no run any more and ends the one under way when it comes back.
-    pub(in crate::broker) fn end_cleaning(&mut self) {
+    pub(crate) fn end_cleaning(&mut self) {
         self.cleaner.closing = true;
     }
 }

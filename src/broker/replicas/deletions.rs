@@ -5,17 +5,18 @@
 
 use std::path::Path;
 
+use klar_base::ids::{Offset, PartitionIndex, TopicId};
+use klar_inspect::EventKind;
+use klar_storage::{StorageError, delete_replica};
+
 use super::Replicas;
 use super::partition::{Partition, PartitionKey, log_key};
-use crate::broker::Broker;
-use crate::broker::node::Node;
-use crate::ids::{Offset, PartitionIndex, TopicId};
-use crate::inspect::EventKind;
-use crate::storage::{StorageError, delete_replica};
+use crate::Broker;
+use crate::node::Node;
 
 /// A deleted partition whose directory is still there.
 #[derive(Debug)]
-pub(in crate::broker) struct Deletion {
+pub(crate) struct Deletion {
     /// A name nobody else has: `<topic id>-<partition>`.
     unique: String,
     /// What checkpoints call its log, and what they must say of it for as long as it may come back.
@@ -79,7 +80,7 @@ impl Replicas {
 
 impl Broker {
     /// Deletes what waited for the metadata log to be synced this far.
-    pub(in crate::broker) fn delete_what_is_synced(&mut self) {
+    pub(crate) fn delete_what_is_synced(&mut self) {
         let synced = self.control.metadata_log.log().recovery_point();
         let deletions = std::mem::take(&mut self.replicas.deletions).into_iter();
         let (due, later) = deletions.partition(|(_, deletion)| deletion.decided <= synced);
@@ -90,7 +91,7 @@ impl Broker {
     }
 
     /// Makes room for a new partition where a deleted one of the same name waits for its sync.
-    pub(in crate::broker) fn free_dir(&mut self, key: PartitionKey) {
+    pub(crate) fn free_dir(&mut self, key: PartitionKey) {
         let log = self.control.metadata_log.log_mut();
         if self.replicas.awaits_dir(&self.node, key) && log.sync_now(&mut *self.node.disk).is_ok() {
             self.delete_what_is_synced();

@@ -4,20 +4,21 @@
 //! While it watches none, a produce of any size costs one lookup in an empty map. No decision, write or answer depends on
 //! this.
 
+use klar_base::ids::{BrokerId, LeaderEpoch, PartitionIndex};
+use klar_inspect::EventKind;
+use klar_state::metadata::PartitionImage;
+use klar_wire::messages::produce::ProduceResponse;
+
 use super::Replicas;
 use super::partition::{PartitionKey, Role};
-use crate::broker::node::Node;
-use crate::ids::{BrokerId, LeaderEpoch, PartitionIndex};
-use crate::inspect::EventKind;
-use crate::metadata::PartitionImage;
-use crate::wire::messages::produce::ProduceResponse;
+use crate::node::Node;
 
 /// Partitions awaited at most; one more replaces the first.
 const AWAITED: usize = 256;
 
 /// A leader epoch in which nothing was acknowledged yet.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::broker) struct Awaited {
+pub(crate) struct Awaited {
     epoch: LeaderEpoch,
     /// Who led before and is gone; `None` where nobody led.
     after: Option<BrokerId>,
@@ -55,7 +56,7 @@ impl Replicas {
     }
 
     /// Reports the partitions in this answer that were awaited. Call it with every answer to a produce.
-    pub(in crate::broker) fn tell_first_acks(
+    pub(crate) fn tell_first_acks(
         &mut self,
         node: &mut Node,
         by_id: bool,

@@ -9,25 +9,26 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use klar_base::ids::{ConnectionId, Offset, Time};
+use klar_base::plants::{Plant, planted};
+use klar_inspect::{Durability, EventKind};
+use klar_state::metadata::Record;
+use klar_storage::SyncTicket;
+
 use super::Replicas;
 use super::partition::{METADATA_LOG, PartitionKey, Role};
 use super::roles::partition_of;
-use crate::broker::Broker;
-use crate::broker::effect::Effect;
-use crate::broker::node::Node;
-use crate::broker::parked::Waiting;
-use crate::ids::{ConnectionId, Offset, Time};
-use crate::inspect::{Durability, EventKind};
-use crate::metadata::Record;
-use crate::plants::{Plant, planted};
-use crate::storage::SyncTicket;
+use crate::Broker;
+use crate::effect::Effect;
+use crate::node::Node;
+use crate::parked::Waiting;
 
 /// Milliseconds between two syncs with durability `os`.
 const SYNC_INTERVAL_MS: i64 = 1_000;
 
 /// What is unsynced, being synced, and waited for.
 #[derive(Debug)]
-pub(in crate::broker) struct Flushes {
+pub(crate) struct Flushes {
     durability: Durability,
     dirty: BTreeSet<PartitionKey>,
     /// Durability `os`: when the dirty logs are synced.
@@ -53,7 +54,7 @@ struct UnderWay {
 
 /// Partitions whose metadata is in force and not synced yet, with the offset of that metadata.
 #[derive(Debug, Default)]
-pub(in crate::broker) struct UnsyncedMetadata {
+pub(crate) struct UnsyncedMetadata {
     newest: BTreeMap<PartitionKey, Offset>,
     /// Of those that it made. A power loss may take them with all their records.
     made: BTreeMap<PartitionKey, Offset>,
@@ -268,12 +269,7 @@ impl Replicas {
 
     /// The metadata log takes no more syncs. Partitions that its unsynced end made may be gone after a power loss, so
     /// they take no records either.
-    pub(in crate::broker) fn refuse_unsynced_partitions(
-        &mut self,
-        node: &mut Node,
-        now: Time,
-        cause: &str,
-    ) {
+    pub(crate) fn refuse_unsynced_partitions(&mut self, node: &mut Node, now: Time, cause: &str) {
         for key in self.flushes.unsynced_metadata.give_up() {
             if let Some(log) = self.log_mut(key) {
                 log.refuse_writes(format!("the metadata of this new partition: {cause}"));
@@ -321,7 +317,7 @@ impl Broker {
     }
 
     /// Begins a sync if it is time. Call at the end of every verb.
-    pub(in crate::broker) fn begin_due_syncs(&mut self, now: Time) {
+    pub(crate) fn begin_due_syncs(&mut self, now: Time) {
         if let Some(token) = self.replicas.begin_syncs(&mut self.node, now) {
             // What somebody waits for is safe already, or never will be.
             self.finish_sync(now, token, &Ok(()));
@@ -329,7 +325,7 @@ impl Broker {
     }
 
     /// Syncs what is new in the metadata log, beside any other sync, because the quorum waits for it.
-    pub(in crate::broker) fn begin_metadata_sync(&mut self) {
+    pub(crate) fn begin_metadata_sync(&mut self) {
         let flushes = &mut self.replicas.flushes;
         if flushes.durability == Durability::Memory || flushes.closing {
             return;

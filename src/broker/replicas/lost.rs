@@ -7,22 +7,23 @@
 //! operating system may show dropped pages as written. If no other replica is in sync, the controller changes nothing: the
 //! replica keeps leading, answers CORRUPT_MESSAGE for damaged offsets and serves the rest.
 
-use super::Replicas;
-use super::partition::{PartitionKey, Role, log_key};
-use super::roles::partition_of;
-use crate::broker::Broker;
-use crate::broker::node::Node;
-use crate::broker::peers::Purpose;
-use crate::ids::{BrokerId, LeaderEpoch, PartitionIndex, Time, TopicId};
-use crate::inspect::EventKind;
-use crate::plants::{Plant, planted};
-use crate::storage::{Log, Opening, Unsound, set_damaged_aside};
-use crate::wire::messages::assign_replicas_to_dirs::{
+use klar_base::ids::{BrokerId, LeaderEpoch, PartitionIndex, Time, TopicId};
+use klar_base::plants::{Plant, planted};
+use klar_inspect::EventKind;
+use klar_storage::{Log, Opening, Unsound, set_damaged_aside};
+use klar_wire::messages::assign_replicas_to_dirs::{
     AssignReplicasToDirsRequest, DirectoryData, PartitionData, TopicData,
 };
 
+use super::Replicas;
+use super::partition::{PartitionKey, Role, log_key};
+use super::roles::partition_of;
+use crate::Broker;
+use crate::node::Node;
+use crate::peers::Purpose;
+
 /// The id that stands for a log directory that is lost, by Kafka's convention.
-pub(in crate::broker) const LOST_DIRECTORY: TopicId =
+pub(crate) const LOST_DIRECTORY: TopicId =
     TopicId([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
 const VERSION: i16 = 0;
 /// Milliseconds before the controller is asked again: at first, and at most.
@@ -35,7 +36,7 @@ const MOST_AT_ONCE: usize = 1_000;
 
 /// A replica that is not to be relied on.
 #[derive(Debug)]
-pub(in crate::broker) struct Lost {
+pub(crate) struct Lost {
     /// The leader epoch it was found in, once metadata knows this incarnation: in later epochs nothing was fetched for
     /// it, by this incarnation or the one before.
     found_in: Option<LeaderEpoch>,
@@ -51,7 +52,7 @@ pub(in crate::broker) struct Lost {
 
 impl Replicas {
     /// A log turned out not to be sound, or might.
-    pub(in crate::broker) fn suspect(&mut self, now: Time, key: PartitionKey) {
+    pub(crate) fn suspect(&mut self, now: Time, key: PartitionKey) {
         let partition = partition_of(&mut self.topics, key);
         let log = partition.and_then(|partition| partition.log.as_ref());
         if log.and_then(|log| log.unsound()).is_none() || planted(Plant::KeepsDamaged) {
@@ -70,7 +71,7 @@ impl Replicas {
     }
 
     /// Metadata may know this incarnation by now.
-    pub(in crate::broker) fn touch_lost(&mut self) {
+    pub(crate) fn touch_lost(&mut self) {
         self.touched.extend(self.lost.keys());
     }
 
@@ -169,7 +170,7 @@ impl Replicas {
     }
 
     /// The controller has answered, or never will. The metadata shows the outcome.
-    pub(in crate::broker) fn on_lost_told(&mut self, now: Time, keys: &[PartitionKey]) {
+    pub(crate) fn on_lost_told(&mut self, now: Time, keys: &[PartitionKey]) {
         for key in keys {
             if let Some(lost) = self.lost.get_mut(key) {
                 lost.asked = false;
@@ -180,7 +181,7 @@ impl Replicas {
     }
 
     /// When to report lost replicas to the controller.
-    pub(in crate::broker) fn lost_replicas_due(&self, node: &Node) -> Option<Time> {
+    pub(crate) fn lost_replicas_due(&self, node: &Node) -> Option<Time> {
         node.epoch?;
         let lost = self.lost.values().filter(|lost| lost.wants_out());
         lost.map(|lost| lost.due).min()
@@ -189,7 +190,7 @@ impl Replicas {
 
 impl Broker {
     /// Reports lost replicas to the controller. The lane must be free.
-    pub(in crate::broker) fn send_lost_replicas(&mut self, now: Time, controller: BrokerId) {
+    pub(crate) fn send_lost_replicas(&mut self, now: Time, controller: BrokerId) {
         let Some(epoch) = self.node.epoch else {
             return;
         };

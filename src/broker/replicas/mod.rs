@@ -26,15 +26,14 @@ mod wakeups;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use super::node::Node;
-use crate::ids::{BrokerId, ConnectionId, Time, TopicId};
-use crate::metadata::Image;
-use crate::replica::{Attempt, FetchLimits, Fetcher, Leaving, Proposal};
-use crate::storage::{LastRun, Log, TailBudget};
 use cleaning::Cleaner;
 use deletions::Deletion;
 use first_acks::Awaited;
 use flush::Flushes;
+use klar_base::ids::{BrokerId, ConnectionId, Time, TopicId};
+use klar_replica::{Attempt, FetchLimits, Fetcher, Leaving, Proposal};
+use klar_state::metadata::Image;
+use klar_storage::{LastRun, Log, TailBudget};
 use lost::Lost;
 pub(super) use notes::event_of;
 use partition::{Partition, PartitionKey, Topic};
@@ -42,6 +41,8 @@ use roles::partition_of;
 use topics::Tally;
 use upkeep::{FIRST_RETENTION_MS, Round};
 use wakeups::Wakeups;
+
+use super::node::Node;
 
 /// The partitions of this broker, and what it keeps to look after them.
 pub(super) struct Replicas {

@@ -1,32 +1,23 @@
 //! Turns a log's findings into events.
 
+use klar_base::ids::{Offset, Time};
+use klar_inspect::EventKind;
+use klar_storage::{Log, Note};
+
 use super::Replicas;
 use super::partition::PartitionKey;
 use super::roles::partition_of;
-use crate::broker::node::Node;
-use crate::ids::{Offset, Time};
-use crate::inspect::EventKind;
-use crate::storage::{Log, Note};
+use crate::node::Node;
 
 impl Replicas {
     /// Turns what a log noticed into events.
-    pub(in crate::broker) fn take_log_notes(
-        &mut self,
-        node: &mut Node,
-        now: Time,
-        key: PartitionKey,
-    ) {
+    pub(crate) fn take_log_notes(&mut self, node: &mut Node, now: Time, key: PartitionKey) {
         let notes = self.log_mut(key).map(Log::take_notes).unwrap_or_default();
         self.tell_log_notes(node, now, key, notes);
     }
 
     /// As [`Replicas::take_log_notes`], for a partition that may not have changed: pictures keep what they had.
-    pub(in crate::broker) fn take_quiet_log_notes(
-        &mut self,
-        node: &mut Node,
-        now: Time,
-        key: PartitionKey,
-    ) {
+    pub(crate) fn take_quiet_log_notes(&mut self, node: &mut Node, now: Time, key: PartitionKey) {
         let partition = partition_of(&mut self.topics, key);
         let log = partition.and_then(|partition| partition.log.as_mut());
         let notes = log.map(Log::take_notes).unwrap_or_default();
@@ -51,9 +42,9 @@ impl Replicas {
 }
 
 /// A log's note as an event.
-pub(in crate::broker) fn event_of(topic: &str, partition: i32, note: Note) -> EventKind {
+pub(crate) fn event_of(topic: &str, partition: i32, note: Note) -> EventKind {
     let topic = topic.to_owned();
-    let partition = crate::ids::PartitionIndex(partition);
+    let partition = klar_base::ids::PartitionIndex(partition);
     match note {
         Note::Rolled { base, cause } => EventKind::SegmentRolled {
             topic,

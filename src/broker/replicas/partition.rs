@@ -7,33 +7,30 @@ use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use klar_base::ids::{ConnectionId, LeaderEpoch, Offset, TopicId};
+use klar_base::plants::{Plant, planted};
+use klar_inspect::TopicSnapshot;
+use klar_replica::{Follower, Leader};
+use klar_state::metadata::TopicSettings;
+use klar_storage::{Log, LogConfig, Opening};
+
 use super::cleaning::Cleaned;
-use crate::ids::{ConnectionId, LeaderEpoch, Offset, TopicId};
-use crate::inspect::TopicSnapshot;
-use crate::metadata::TopicSettings;
-use crate::plants::{Plant, planted};
-use crate::replica::{Follower, Leader};
-use crate::storage::{Log, LogConfig, Opening};
 
 /// A partition's name within a broker.
-pub(in crate::broker) type PartitionKey = (TopicId, i32);
+pub(crate) type PartitionKey = (TopicId, i32);
 
 /// The metadata log, where a partition is expected. No topic has this id.
-pub(in crate::broker) const METADATA_LOG: PartitionKey = (TopicId::ZERO, 0);
+pub(crate) const METADATA_LOG: PartitionKey = (TopicId::ZERO, 0);
 
 /// What checkpoints call a log. With the topic's id, so that a topic made again under an old name is not
 /// held against the old one's recovery points.
-pub(in crate::broker) fn log_key(
-    topic: &str,
-    index: impl std::fmt::Display,
-    id: TopicId,
-) -> String {
+pub(crate) fn log_key(topic: &str, index: impl std::fmt::Display, id: TopicId) -> String {
     format!("{topic}-{index}@{id}")
 }
 
 /// One topic this broker has partitions of.
 #[derive(Debug)]
-pub(in crate::broker) struct Topic {
+pub(crate) struct Topic {
     pub name: Arc<str>,
     pub id: TopicId,
     pub settings: TopicSettings,
@@ -46,7 +43,7 @@ pub(in crate::broker) struct Topic {
 
 /// What a broker is to a partition.
 #[derive(Debug)]
-pub(in crate::broker) enum Role {
+pub(crate) enum Role {
     Leader(Box<Leader>),
     /// Its leader by what metadata says, without a log that could be opened.
     Offline,
@@ -79,7 +76,7 @@ impl Role {
 
 /// One partition of a topic this broker knows.
 #[derive(Debug)]
-pub(in crate::broker) struct Partition {
+pub(crate) struct Partition {
     /// `None` when it could not be opened: `trouble` says why, `reopening` how to try again.
     pub log: Option<Log>,
     /// Without a log: what is known of the one on disk; `None` if none of the topic's was made yet.
@@ -102,7 +99,7 @@ pub(in crate::broker) struct Partition {
 
 /// What went through a partition since the broker started.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(in crate::broker) struct Counters {
+pub(crate) struct Counters {
     pub records_in: u64,
     pub bytes_in: u64,
     pub bytes_out: u64,

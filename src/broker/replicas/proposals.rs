@@ -3,46 +3,43 @@
 //! All pending proposals go in one request. The controller needs no connection for its own partitions: its decisions
 //! about them come back with the committed metadata. A missing answer counts as unknown, never as refused (E7).
 
+use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, Time};
+use klar_replica::{Attempt, Leaving, Outcome, Proposal};
+use klar_state::metadata::LeaderRecovery;
+use klar_state::metadata::decide::{self, NewIsr};
+use klar_wire::messages::alter_partition::{
+    AlterPartitionRequest, AlterPartitionResponse, BrokerState, PartitionData, TopicData,
+};
+use klar_wire::{ErrorCode, Reader};
+
 use super::Replicas;
 use super::partition::{PartitionKey, Role};
 use super::roles::partition_of;
-use crate::broker::Broker;
-use crate::broker::peers::Purpose;
-use crate::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, Time};
-use crate::metadata::LeaderRecovery;
-use crate::metadata::decide::{self, NewIsr};
-use crate::replica::{Attempt, Leaving, Outcome, Proposal};
-use crate::wire::messages::alter_partition::{
-    AlterPartitionRequest, AlterPartitionResponse, BrokerState, PartitionData, TopicData,
-};
-use crate::wire::{ErrorCode, Reader};
+use crate::Broker;
+use crate::peers::Purpose;
 
 /// The version with broker epochs (KIP-903).
 const VERSION: i16 = 3;
 
 impl Replicas {
     /// This broker is not the controller any more: the outcome of its own proposals is unknown.
-    pub(in crate::broker) fn leave_local_alters(&mut self, now: Time) {
+    pub(crate) fn leave_local_alters(&mut self, now: Time) {
         let altering = std::mem::take(&mut self.local_alters);
         self.on_alter_lost(now, &altering);
     }
 
     /// Everything this controller wrote is applied, its own proposals with it.
-    pub(in crate::broker) fn forget_local_alters(&mut self) {
+    pub(crate) fn forget_local_alters(&mut self) {
         self.local_alters.clear();
     }
 
     /// Why this leader wanted a follower out of the in-sync replicas.
-    pub(in crate::broker) fn why_leaving(
-        &self,
-        key: PartitionKey,
-        id: BrokerId,
-    ) -> Option<&Leaving> {
+    pub(crate) fn why_leaving(&self, key: PartitionKey, id: BrokerId) -> Option<&Leaving> {
         self.leaving.get(&(key, id))
     }
 
     /// The in-sync replicas have changed, and the reasons are reported.
-    pub(in crate::broker) fn forget_leaving(&mut self, key: PartitionKey) {
+    pub(crate) fn forget_leaving(&mut self, key: PartitionKey) {
         self.leaving.retain(|(of, _), _| *of != key);
     }
 
@@ -67,7 +64,7 @@ impl Replicas {
     }
 
     /// The controller answered.
-    pub(in crate::broker) fn on_alter_answer(
+    pub(crate) fn on_alter_answer(
         &mut self,
         now: Time,
         proposals: &[(PartitionKey, Attempt)],
@@ -100,11 +97,7 @@ impl Replicas {
     }
 
     /// The controller did not answer.
-    pub(in crate::broker) fn on_alter_lost(
-        &mut self,
-        now: Time,
-        proposals: &[(PartitionKey, Attempt)],
-    ) {
+    pub(crate) fn on_alter_lost(&mut self, now: Time, proposals: &[(PartitionKey, Attempt)]) {
         for (key, attempt) in proposals {
             self.settle_proposal(now, *key, *attempt, Outcome::Unknown);
         }
@@ -113,7 +106,7 @@ impl Replicas {
 
 impl Broker {
     /// Sends the proposals there are. The lane is free.
-    pub(in crate::broker) fn send_proposals(&mut self, now: Time, controller: BrokerId) {
+    pub(crate) fn send_proposals(&mut self, now: Time, controller: BrokerId) {
         let Some(epoch) = self
             .node
             .epoch
@@ -167,7 +160,7 @@ impl Broker {
                     Err(_) => Outcome::Unknown,
                 }
             }
-            Err(refusal) => Outcome::Refused(crate::broker::api::refusal_code(&refusal)),
+            Err(refusal) => Outcome::Refused(crate::api::refusal_code(&refusal)),
         };
         self.replicas.settle_proposal(now, key, attempt, outcome);
     }
@@ -187,7 +180,7 @@ fn request(
             });
         }
         let topic = topics.last_mut().expect("there is one by now");
-        let member = |m: &crate::replica::IsrMember| BrokerState {
+        let member = |m: &klar_replica::IsrMember| BrokerState {
             broker_id: m.broker.0,
             broker_epoch: m.broker_epoch.0,
         };

@@ -3,22 +3,22 @@
 //! The checkpoint is lowered before a log is cut: no checkpoint may say that anything after the cut is synced.
 
 use bytes::Bytes;
+use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
+use klar_inspect::EventKind;
+use klar_replica::{Cut, Fetched, LogFacts, Step};
+use klar_storage::{Disk, Log, StorageError};
+use klar_wire::messages::fetch::FetchResponse;
 
 use super::Replicas;
 use super::partition::{PartitionKey, Role, log_key};
 use super::roles::partition_of;
-use crate::broker::effect::{Effect, PeerLane};
-use crate::broker::node::Node;
-use crate::broker::peers::Told;
-use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
-use crate::inspect::EventKind;
-use crate::replica::{Cut, Fetched, LogFacts, Step};
-use crate::storage::{Disk, Log, StorageError};
-use crate::wire::messages::fetch::FetchResponse;
+use crate::effect::{Effect, PeerLane};
+use crate::node::Node;
+use crate::peers::Told;
 
 impl Replicas {
     /// A leader answered a follower's fetch.
-    pub(in crate::broker) fn on_replica_answer(
+    pub(crate) fn on_replica_answer(
         &mut self,
         node: &mut Node,
         now: Time,
@@ -42,7 +42,7 @@ impl Replicas {
     }
 
     /// The connection to a leader is gone.
-    pub(in crate::broker) fn on_replica_lost(&mut self, now: Time, leader: BrokerId) {
+    pub(crate) fn on_replica_lost(&mut self, now: Time, leader: BrokerId) {
         if let Some(fetcher) = self.fetchers.get_mut(&leader) {
             fetcher.on_lost(now);
         }

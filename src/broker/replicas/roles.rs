@@ -6,29 +6,25 @@
 
 use std::collections::BTreeMap;
 
+use klar_base::ids::{BrokerEpoch, BrokerId, PartitionIndex, Time, TopicId};
+use klar_base::plants::{Plant, planted};
+use klar_inspect::{Durability, EventKind};
+use klar_replica::{Assignment, Fetcher, Follower, Leader, LeaderConfig, LogFacts, Registration};
+use klar_state::metadata::{Image, LeaderRecovery, PartitionImage};
+use klar_storage::{Log, Opening, delete_replica};
+
 use super::partition::{Partition, PartitionKey, Role, Topic, log_key};
 use super::{Grown, Replicas};
-use crate::broker::effect::{Effect, PeerLane};
-use crate::broker::node::Node;
-use crate::broker::peers::Purpose;
-use crate::ids::{BrokerEpoch, BrokerId, PartitionIndex, Time, TopicId};
-use crate::inspect::{Durability, EventKind};
-use crate::metadata::{Image, LeaderRecovery, PartitionImage};
-use crate::plants::{Plant, planted};
-use crate::replica::{Assignment, Fetcher, Follower, Leader, LeaderConfig, LogFacts, Registration};
-use crate::storage::{Log, Opening, delete_replica};
+use crate::effect::{Effect, PeerLane};
+use crate::node::Node;
+use crate::peers::Purpose;
 
 /// The version followers fetch in: by topic id, with replica state and high watermark.
 const FETCH_VERSION: i16 = 18;
 
 impl Replicas {
     /// Gives a partition the role that the image has for it on this broker.
-    pub(in crate::broker) fn align_partition(
-        &mut self,
-        node: &mut Node,
-        now: Time,
-        key: PartitionKey,
-    ) {
+    pub(crate) fn align_partition(&mut self, node: &mut Node, now: Time, key: PartitionKey) {
         let index = PartitionIndex(key.1);
         let image = node.image.topic(key.0).and_then(|t| t.partition(index));
         let Some(image) = image.cloned() else {
@@ -70,7 +66,7 @@ impl Replicas {
     }
 
     /// Has a partition looked after before the verb is over.
-    pub(in crate::broker) fn touch(&mut self, key: PartitionKey) {
+    pub(crate) fn touch(&mut self, key: PartitionKey) {
         self.touched.insert(key);
     }
 
@@ -200,7 +196,7 @@ impl Replicas {
     }
 
     /// A topic is gone: nobody is asked for its partitions any more.
-    pub(in crate::broker) fn forget_replicas(&mut self, id: TopicId) {
+    pub(crate) fn forget_replicas(&mut self, id: TopicId) {
         self.last_run.forget(&format!("@{id}"));
         let Some(topic) = self.topics.get(&id) else {
             return;
@@ -243,7 +239,7 @@ impl Replicas {
     }
 
     /// Registrations changed: leaders judge their followers by them.
-    pub(in crate::broker) fn tell_leaders_of_brokers(&mut self, node: &Node, now: Time) {
+    pub(crate) fn tell_leaders_of_brokers(&mut self, node: &Node, now: Time) {
         let mut moved = Vec::new();
         for (id, topic) in &mut self.topics {
             for (index, partition) in (0..).zip(&mut topic.partitions) {
@@ -264,7 +260,7 @@ impl Replicas {
     }
 
     /// Gives the followers of all partitions that this broker leads so much more time to catch up.
-    pub(in crate::broker) fn postpone_deadlines(&mut self, now: Time, by_us: u64) {
+    pub(crate) fn postpone_deadlines(&mut self, now: Time, by_us: u64) {
         let topics = self.topics.values_mut();
         for partition in topics.flat_map(|topic| &mut topic.partitions) {
             if let Role::Leader(leader) = &mut partition.role {
@@ -274,7 +270,7 @@ impl Replicas {
     }
 
     /// The leader's high watermark moved: consumers read on, producers are answered.
-    pub(in crate::broker) fn take_leaders_high_watermark(&mut self, key: PartitionKey) {
+    pub(crate) fn take_leaders_high_watermark(&mut self, key: PartitionKey) {
         let Some(partition) = partition_of(&mut self.topics, key) else {
             return;
         };
@@ -298,7 +294,7 @@ impl Replicas {
     }
 
     /// A partition's log grew by what a producer sent or a coordinator wrote.
-    pub(in crate::broker) fn on_appended(
+    pub(crate) fn on_appended(
         &mut self,
         node: &mut Node,
         now: Time,
@@ -337,7 +333,7 @@ impl Replicas {
     }
 
     /// Looks after what was touched and what is due. Call at the end of every verb.
-    pub(in crate::broker) fn drive(&mut self, node: &mut Node, now: Time) {
+    pub(crate) fn drive(&mut self, node: &mut Node, now: Time) {
         let mut keys = std::mem::take(&mut self.touched);
         keys.extend(self.wakeups.due(now));
         for key in keys {
@@ -414,7 +410,7 @@ impl Replicas {
     }
 
     /// When a leader, a follower or a fetcher wants to be looked after.
-    pub(in crate::broker) fn next_wakeup(&self, node: &Node) -> Option<Time> {
+    pub(crate) fn next_wakeup(&self, node: &Node) -> Option<Time> {
         let able = node.epoch.is_some();
         let fetchers = self.fetchers.values().filter(|_| able);
         let fetchers = fetchers.filter(|fetcher| fetcher.asked_at().is_none());
@@ -424,7 +420,7 @@ impl Replicas {
 }
 
 /// A partition, to be changed, while other parts of the broker are in use.
-pub(in crate::broker) fn partition_of(
+pub(crate) fn partition_of(
     topics: &mut BTreeMap<TopicId, Topic>,
     key: PartitionKey,
 ) -> Option<&mut Partition> {

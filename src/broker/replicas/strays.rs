@@ -1,17 +1,18 @@
 //! Directories that no topic owns. Those of deleted topics are deleted; others are renamed, never deleted.
 
+use klar_base::ids::PartitionIndex;
+use klar_inspect::EventKind;
+use klar_storage::{delete_replica, set_aside};
+
 use super::Replicas;
-use crate::broker::OpenError;
-use crate::broker::node::Node;
-use crate::ids::PartitionIndex;
-use crate::inspect::EventKind;
-use crate::storage::{delete_replica, set_aside};
+use crate::OpenError;
+use crate::node::Node;
 
 impl Replicas {
     /// Sets aside what no topic owns, once the image is complete: everything that was committed before this run is
     /// applied before the registration of this run. `metadata_log` is the directory of that log, which no topic owns
     /// either.
-    pub(in crate::broker) fn sweep_once(&mut self, node: &mut Node, metadata_log: &str) {
+    pub(crate) fn sweep_once(&mut self, node: &mut Node, metadata_log: &str) {
         let own = node.image.broker(node.config.id).map(|own| own.epoch);
         if self.swept || own.is_none() || own != node.epoch {
             return;

@@ -6,17 +6,18 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use super::Replicas;
-use super::partition::{Partition, PartitionKey, Role, Topic, log_key};
-use crate::broker::node::Node;
-use crate::ids::{Offset, PartitionIndex, Time, TopicId};
-use crate::inspect::{Durability, EventKind};
-use crate::metadata::decide::is_internal;
-use crate::metadata::{Resource, TopicSettings};
-use crate::storage::{
+use klar_base::ids::{Offset, PartitionIndex, Time, TopicId};
+use klar_inspect::{Durability, EventKind};
+use klar_state::metadata::decide::is_internal;
+use klar_state::metadata::{Resource, TopicSettings};
+use klar_storage::{
     Compaction, Log, LogConfig, Opening, Recovered, StorageError, TimestampType, owner_of,
     set_aside,
 };
+
+use super::Replicas;
+use super::partition::{Partition, PartitionKey, Role, Topic, log_key};
+use crate::node::Node;
 
 /// Bytes a batch of an internal topic may have, whatever max.message.bytes says: what belongs together is one batch, and
 /// coordinators limit what clients may have them write.
@@ -24,7 +25,7 @@ const MAX_STATE_BATCH_BYTES: u32 = 64 * 1024 * 1024;
 
 /// What opening logs took.
 #[derive(Debug, Default)]
-pub(in crate::broker) struct Tally {
+pub(crate) struct Tally {
     pub logs: u32,
     pub checked_bytes: u64,
     pub cut_bytes: u64,
@@ -40,13 +41,7 @@ impl Tally {
 
 impl Replicas {
     /// Reports a new topic, or one that got more partitions.
-    pub(in crate::broker) fn note_growth(
-        &mut self,
-        node: &mut Node,
-        id: TopicId,
-        added: usize,
-        cause: &str,
-    ) {
+    pub(crate) fn note_growth(&mut self, node: &mut Node, id: TopicId, added: usize, cause: &str) {
         let Some(topic) = self.topics.get(&id) else {
             return;
         };
@@ -70,7 +65,7 @@ impl Replicas {
     }
 
     /// Makes this broker's side of a topic, without partitions.
-    pub(in crate::broker) fn add_topic(&mut self, node: &Node, id: TopicId) {
+    pub(crate) fn add_topic(&mut self, node: &Node, id: TopicId) {
         let Some(image) = node.image.topic(id) else {
             return;
         };
@@ -196,7 +191,7 @@ impl Replicas {
 
     /// Removes a topic, and reports that if there is a `cause`. `unsynced`: where the deletion ends in the metadata
     /// log, while a power loss may take it back.
-    pub(in crate::broker) fn remove_topic(
+    pub(crate) fn remove_topic(
         &mut self,
         node: &mut Node,
         (id, name): (TopicId, &str),
@@ -224,12 +219,7 @@ impl Replicas {
     }
 
     /// Puts changed configurations in force.
-    pub(in crate::broker) fn apply_settings(
-        &mut self,
-        node: &Node,
-        now: Time,
-        resource: &Resource,
-    ) {
+    pub(crate) fn apply_settings(&mut self, node: &Node, now: Time, resource: &Resource) {
         let ids: Vec<TopicId> = match resource {
             Resource::Topic(name) => node
                 .image

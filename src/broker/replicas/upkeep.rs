@@ -2,26 +2,27 @@
 //!
 //! A round begins when it is due and is spread over ticks, so that no tick is long however many partitions there are.
 
+use klar_base::ids::{Time, TopicId};
+use klar_inspect::EventKind;
+use klar_storage::LEARN_BYTES;
+
 use super::Replicas;
 use super::partition::PartitionKey;
-use crate::broker::node::Node;
-use crate::ids::{Time, TopicId};
-use crate::inspect::EventKind;
-use crate::storage::LEARN_BYTES;
+use crate::node::Node;
 
 /// Milliseconds between two ticks of upkeep.
-pub(in crate::broker) const UPKEEP_INTERVAL_MS: i64 = 1_000;
+pub(crate) const UPKEEP_INTERVAL_MS: i64 = 1_000;
 /// Milliseconds between two looks for idle memory and for logs that can be opened again.
 const TEND_INTERVAL_MS: i64 = 10_000;
 /// Milliseconds from a broker's start to its first look for what retention deletes, as in Apache Kafka; less where looks
 /// follow each other faster.
-pub(in crate::broker) const FIRST_RETENTION_MS: i64 = 30_000;
+pub(crate) const FIRST_RETENTION_MS: i64 = 30_000;
 /// Partitions that have their turn in one tick, or more if the round would not end before the next one.
 const TURNS: usize = 100;
 
 /// A walk over all partitions that begins anew regularly.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::broker) struct Round {
+pub(crate) struct Round {
     /// When the next one begins.
     due: Time,
     /// Where the one under way goes on.
@@ -46,7 +47,7 @@ impl Round {
 
 impl Replicas {
     /// Gives the next few partitions their turn. Retention deletes only where it `may_delete`.
-    pub(in crate::broker) fn keep_up(&mut self, node: &mut Node, now: Time, may_delete: bool) {
+    pub(crate) fn keep_up(&mut self, node: &mut Node, now: Time, may_delete: bool) {
         let mut round = self.tending;
         if round.begins(now, TEND_INTERVAL_MS) {
             node.disk.release_idle();
@@ -75,7 +76,7 @@ impl Replicas {
     }
 
     /// Applies retention at once, to one topic or to all; the bytes deleted, `None` if there is no such topic.
-    pub(in crate::broker) fn retain_now(
+    pub(crate) fn retain_now(
         &mut self,
         node: &mut Node,
         now: Time,

@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use klar_base::ids::Time;
+
 use super::partition::PartitionKey;
-use crate::ids::Time;
 
 /// When which partition wants to be looked at.
 #[derive(Debug, Default)]
-pub(in crate::broker) struct Wakeups {
+pub(crate) struct Wakeups {
     by_key: BTreeMap<PartitionKey, Time>,
     by_time: BTreeSet<(Time, PartitionKey)>,
 }

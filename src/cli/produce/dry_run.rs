@@ -7,15 +7,16 @@ use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
+use klar_base::ids::Time;
+use klar_cluster::{FileCheck, TopicLimits};
+use klar_formats::{FileRecord, Sample};
+use klar_inspect::{ColumnUse, Failure, FileFormat, ImportPlan, one_line};
+use klar_runtime::Clock;
+
 use crate::cli::control::{CtlError, snapshot};
 use crate::cli::interrupt;
 use crate::cli::print::print_line;
 use crate::cli::transfer::{SHOWN_EVERY, clear_progress, show_progress};
-use crate::cluster::{FileCheck, TopicLimits};
-use crate::formats::{FileRecord, Sample};
-use crate::ids::Time;
-use crate::inspect::{ColumnUse, Failure, FileFormat, ImportPlan, one_line};
-use crate::runtime::Clock;
 
 /// Records that a dry run prints.
 const PREVIEWED: usize = 5;

@@ -5,15 +5,15 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Parser;
+use klar_base::ids::BrokerId;
+use klar_client::{Address, Call};
+use klar_inspect::one_line;
+use klar_wire::messages::api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
+use klar_wire::{ApiKey, apis};
 
 use super::connection::{API_TIMEOUT, ToolConnection, block_on};
 use super::{ToolError, exit_code, parse_or_exit};
 use crate::cli::print::print_line;
-use crate::client::{Address, Call};
-use crate::ids::BrokerId;
-use crate::inspect::one_line;
-use crate::wire::messages::api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
-use crate::wire::{ApiKey, apis};
 
 const NAME: &str = "kafka-broker-api-versions";
 

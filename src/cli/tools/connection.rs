@@ -4,15 +4,15 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
+use klar_access::Access;
+use klar_client::{Admin, AdminRequest, Call, CallError, Caller};
+use klar_cluster::{Driver, Turn};
+use klar_wire::messages::metadata::{MetadataRequest, MetadataResponse};
+use klar_wire::{ApiKey, DecodeError, Reader};
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::ToolError;
-use crate::access::{self, Access};
-use crate::client::{Admin, AdminRequest, Call, CallError, Caller};
-use crate::cluster::{Driver, Turn};
-use crate::wire::messages::metadata::{MetadataRequest, MetadataResponse};
-use crate::wire::{ApiKey, DecodeError, Reader};
 
 /// How long Kafka's tools wait for a cluster: the default of `default.api.timeout.ms`.
 pub const API_TIMEOUT: Duration = Duration::from_secs(60);
@@ -130,5 +130,5 @@ impl ToolConnection {
 }
 
 fn is_temporary(error: &io::Error) -> bool {
-    !access::failure(error).is_some_and(|trouble| trouble.is_final)
+    !klar_access::failure(error).is_some_and(|trouble| trouble.is_final)
 }

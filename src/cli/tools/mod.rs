@@ -15,11 +15,11 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use clap::Parser;
+use klar_access::ConfigError;
+use klar_client::CallError;
+use klar_inspect::one_line;
 
 use super::control::CtlError;
-use crate::access::ConfigError;
-use crate::client::CallError;
-use crate::inspect::one_line;
 
 /// Why a tool fails.
 #[derive(Debug, thiserror::Error)]

@@ -5,11 +5,11 @@ use std::process::{Command, ExitCode};
 use std::time::Duration;
 
 use clap::Parser;
+use klar_inspect::one_line;
 use tokio::net::TcpStream;
 
 use super::connection::block_on;
 use super::{ToolError, exit_code, parse_or_exit};
-use crate::inspect::one_line;
 
 const NAME: &str = "nc";
 

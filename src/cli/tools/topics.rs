@@ -7,23 +7,23 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{ArgGroup, Parser};
+use klar_client::{AdminRequest, Call, CallError, TOPIC_RESOURCE};
+use klar_inspect::one_line;
+use klar_wire::messages::describe_configs::{
+    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
+};
+use klar_wire::messages::describe_topic_partitions::{
+    DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
+    DescribeTopicPartitionsResponsePartition as DescribedPartition,
+    DescribeTopicPartitionsResponseTopic as DescribedTopic, TopicRequest,
+};
+use klar_wire::{ApiKey, ErrorCode};
 use regex_automata::meta::Regex;
 
 use super::connection::{API_TIMEOUT, ToolConnection, block_on};
 use super::{ToolError, parse_or_exit};
 use crate::cli::options::setting;
 use crate::cli::print::print_line;
-use crate::client::{AdminRequest, Call, CallError, TOPIC_RESOURCE};
-use crate::inspect::one_line;
-use crate::wire::messages::describe_configs::{
-    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
-};
-use crate::wire::messages::describe_topic_partitions::{
-    DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
-    DescribeTopicPartitionsResponsePartition as DescribedPartition,
-    DescribeTopicPartitionsResponseTopic as DescribedTopic, TopicRequest,
-};
-use crate::wire::{ApiKey, ErrorCode};
 
 /// The source of a configuration that nobody has set.
 const DEFAULT_CONFIG: i8 = 5;

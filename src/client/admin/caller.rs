@@ -2,16 +2,17 @@
 //!
 //! A lost request is sent again, so it must be safe to repeat. The owner reads the answer and limits the wait.
 
-use crate::client::links::{Answer, Links, Ticket};
-use crate::client::machine::OverLinks;
-use crate::client::{CallError, LinksConfig};
-use crate::ids::{BrokerId, Time};
-use crate::wire::{ApiKey, EncodeError, Reader, Writer};
+use klar_base::ids::{BrokerId, Time};
+use klar_wire::{ApiKey, EncodeError, Reader, Writer};
+
+use crate::links::{Answer, Links, Ticket};
+use crate::machine::OverLinks;
+use crate::{CallError, LinksConfig};
 
 type Encode = dyn Fn(&mut Writer, i16) -> Result<(), EncodeError>;
 
 /// One request.
-pub(crate) struct Call {
+pub struct Call {
     /// `None` is the controller, or any broker.
     to: Option<BrokerId>,
     api: ApiKey,
@@ -47,7 +48,7 @@ impl Call {
 type Reply = Result<(Reader, i16), CallError>;
 
 /// A client with one request under way at a time.
-pub(crate) struct Caller {
+pub struct Caller {
     links: Links,
     call: Option<Call>,
     ticket: Ticket,

@@ -12,15 +12,15 @@ mod transactions;
 
 use std::collections::{BTreeMap, VecDeque};
 
-pub(crate) use caller::{Call, Caller};
+pub use caller::{Call, Caller};
+use klar_base::ids::{Offset, PartitionIndex, Time};
 pub use placement::{Placed, Placement};
-pub(crate) use requests::TOPIC_RESOURCE;
+pub use requests::TOPIC_RESOURCE;
 pub use transactions::{AbortAnswer, AbortRequest, TransactionAdmin};
 
 use super::links::{Answer, Links, Ticket};
 use super::machine::OverLinks;
 use super::{CallError, ClusterView, LinksConfig};
-use crate::ids::{Offset, PartitionIndex, Time};
 
 /// How long a request is tried, milliseconds.
 const PATIENCE_MS: i64 = 15_000;

@@ -1,21 +1,22 @@
 //! The admin client's requests about replica placement and leaders, and how it reads the answers.
 
-use super::{AdminAnswer, Verdict};
-use crate::client::links::Answer;
-use crate::ids::{BrokerId, PartitionIndex};
-use crate::wire::messages::alter_partition_reassignments::{
+use klar_base::ids::{BrokerId, PartitionIndex};
+use klar_wire::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, ReassignablePartition,
     ReassignableTopic,
 };
-use crate::wire::messages::elect_leaders::{
+use klar_wire::messages::elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, TopicPartitions,
 };
-use crate::wire::messages::list_partition_reassignments::{
+use klar_wire::messages::list_partition_reassignments::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
 };
-use crate::wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
-use crate::wire::messages::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
-use crate::wire::{ApiKey, DecodeError, EncodeError, ErrorCode, Writer};
+use klar_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
+use klar_wire::messages::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
+use klar_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, Writer};
+
+use super::{AdminAnswer, Verdict};
+use crate::links::Answer;
 
 /// Milliseconds the controller may take to answer.
 const TIMEOUT_MS: i32 = super::PATIENCE_MS as i32;

@@ -2,37 +2,38 @@
 
 use std::collections::BTreeMap;
 
-use super::{Admin, AdminAnswer, AdminRequest, ConfigEntry, OperationId, Verdict};
-use crate::client::links::{Answer, Ticket};
-use crate::client::{CallError, LinkId};
-use crate::ids::{BrokerId, Offset, PartitionIndex, Time};
-use crate::wire::messages::create_partitions::{
+use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
+use klar_wire::messages::create_partitions::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic,
 };
-use crate::wire::messages::create_topics::{
+use klar_wire::messages::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse,
 };
-use crate::wire::messages::delete_records::{
+use klar_wire::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsResponse, DeleteRecordsTopic,
 };
-use crate::wire::messages::delete_topics::{
+use klar_wire::messages::delete_topics::{
     DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
 };
-use crate::wire::messages::describe_configs::{
+use klar_wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
 };
-use crate::wire::messages::incremental_alter_configs::{
+use klar_wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
 };
-use crate::wire::{ApiKey, DecodeError, EncodeError, ErrorCode, Writer};
+use klar_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, Writer};
+
+use super::{Admin, AdminAnswer, AdminRequest, ConfigEntry, OperationId, Verdict};
+use crate::links::{Answer, Ticket};
+use crate::{CallError, LinkId};
 
 /// Pause before something is asked again, milliseconds.
 pub(super) const RETRY_PAUSE_MS: i64 = 100;
 /// First version of DeleteTopics that may name topics by id.
 const FIRST_VERSION_WITH_IDS: i16 = 6;
 /// Kafka's number for the configuration of a topic.
-pub(crate) const TOPIC_RESOURCE: i8 = 2;
+pub const TOPIC_RESOURCE: i8 = 2;
 /// What Kafka calls the configuration of every broker.
 const ALL_BROKERS: (i8, &str) = (4, "");
 /// Kafka's number for "set this configuration".
@@ -350,7 +351,7 @@ fn decode(request: &AdminRequest, answer: Answer) -> Result<(Verdict, AdminAnswe
                 return Ok((silent, AdminAnswer::Done));
             };
             let entry =
-                |config: crate::wire::messages::describe_configs::DescribeConfigsResourceResult| {
+                |config: klar_wire::messages::describe_configs::DescribeConfigsResourceResult| {
                     ConfigEntry {
                         name: config.name,
                         value: config.value,

@@ -6,23 +6,24 @@
 
 use std::collections::VecDeque;
 
-use super::{OperationId, PATIENCE_MS, UNKNOWN_TOPIC_PATIENCE_MS, requests::RETRY_PAUSE_MS};
-use crate::client::finding::{self, Coordinated};
-use crate::client::links::{Answer, Lane, Links, Ticket};
-use crate::client::machine::OverLinks;
-use crate::client::{Address, CallError, LinksConfig};
-use crate::ids::{Offset, PartitionIndex, ProducerId, Time};
-use crate::wire::messages::describe_producers::{
+use klar_base::ids::{Offset, PartitionIndex, ProducerId, Time};
+use klar_wire::messages::describe_producers::{
     DescribeProducersRequest, DescribeProducersResponse, ProducerState, TopicRequest,
 };
-use crate::wire::messages::describe_transactions::{
+use klar_wire::messages::describe_transactions::{
     DescribeTransactionsRequest, DescribeTransactionsResponse,
 };
-use crate::wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
-use crate::wire::messages::write_txn_markers::{
+use klar_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use klar_wire::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
-use crate::wire::{ApiKey, DecodeError, EncodeError, ErrorCode, Writer};
+use klar_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, Writer};
+
+use super::{OperationId, PATIENCE_MS, UNKNOWN_TOPIC_PATIENCE_MS, requests::RETRY_PAUSE_MS};
+use crate::finding::{self, Coordinated};
+use crate::links::{Answer, Lane, Links, Ticket};
+use crate::machine::OverLinks;
+use crate::{Address, CallError, LinksConfig};
 
 /// The timeout that the transactional id gets with its new epoch, milliseconds: nobody writes with that.
 const TIMEOUT_MS: i32 = 1;

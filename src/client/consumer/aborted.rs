@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::ids::{Offset, ProducerId};
-use crate::wire::messages::fetch::AbortedTransaction;
-use crate::wire::records::BatchHeader;
+use klar_base::ids::{Offset, ProducerId};
+use klar_wire::messages::fetch::AbortedTransaction;
+use klar_wire::records::BatchHeader;
 
 /// An aborted transaction with records at or after the offset that was fetched.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_wire::records::{BatchError, MAX_DECOMPRESSED_BYTES, Record, batches};
 
 use super::aborted::{Aborted, Sieve};
-use crate::ids::{Offset, PartitionIndex};
-use crate::wire::records::{BatchError, MAX_DECOMPRESSED_BYTES, Record, batches};
 
 /// Batches of one partition. They may begin before the offset asked for.
 #[derive(Debug, Clone, PartialEq)]
@@ -35,7 +35,7 @@ pub struct Visited {
 impl Fetched {
     /// Takes the first `most` records off, control records included: what is taken, and how many records that are
     /// at most. What remains is empty when `from` has reached `next`.
-    pub(in crate::client) fn split_off_first(&mut self, most: usize) -> (Fetched, usize) {
+    pub(crate) fn split_off_first(&mut self, most: usize) -> (Fetched, usize) {
         let (end, records) = self.end_of(most);
         let first = Fetched {
             next: end,
@@ -89,7 +89,8 @@ impl Fetched {
 
     /// As [`Fetched::visit`], but stops after the batch with which the records reach `enough_bytes`. `from` moves past
     /// what was visited, so the next call continues there.
-    pub(crate) fn visit_next(
+    #[doc(hidden)]
+    pub fn visit_next(
         &mut self,
         enough_bytes: u64,
         mut visit: impl FnMut(&Record<'_>),

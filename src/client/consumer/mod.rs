@@ -5,19 +5,20 @@
 //! transactions are returned like any other. With read_committed, the consumer returns nothing aborted, and nothing at or
 //! after the last stable offset.
 
-pub(crate) mod aborted;
+pub mod aborted;
 mod fetched;
 mod requests;
 
 use std::collections::{BTreeMap, VecDeque};
+
+use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
+use klar_inspect::Isolation;
 
 pub use self::fetched::{Fetched, Visited};
 use super::links::{Answer, Links, Ticket};
 use super::machine::OverLinks;
 use super::throttle::Throttles;
 use super::{CallError, ClusterView, LinksConfig};
-use crate::ids::{BrokerId, Offset, PartitionIndex, Time};
-use crate::inspect::Isolation;
 
 /// How a consumer reads.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -295,7 +296,8 @@ impl Consumer {
     }
 
     /// Whether a broker's quota holds fetches back.
-    pub(crate) fn is_throttled(&self, now: Time) -> bool {
+    #[doc(hidden)]
+    pub fn is_throttled(&self, now: Time) -> bool {
         self.throttles.ends().any(|end| end > now)
     }
 

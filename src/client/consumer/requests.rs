@@ -3,23 +3,23 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time, TopicId};
+use klar_inspect::Isolation;
+use klar_wire::messages::fetch::{
+    FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData,
+};
+use klar_wire::messages::list_offsets::{
+    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
+};
+use klar_wire::records::{BatchError, batches};
+use klar_wire::{ApiKey, ErrorCode, Writer};
 
 use super::{
     Asker, Consumer, ConsumerEvent, Fetched, Place, Question, Sent, Start,
     UNKNOWN_TOPIC_PATIENCE_MS, aborted,
 };
-use crate::client::links::{Answer, Ticket};
-use crate::client::{CallError, TopicView};
-use crate::ids::{BrokerId, Offset, PartitionIndex, Time, TopicId};
-use crate::inspect::Isolation;
-use crate::wire::messages::fetch::{
-    FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData,
-};
-use crate::wire::messages::list_offsets::{
-    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
-};
-use crate::wire::records::{BatchError, batches};
-use crate::wire::{ApiKey, ErrorCode, Writer};
+use crate::links::{Answer, Ticket};
+use crate::{CallError, TopicView};
 
 /// Last version of Fetch that names topics by name.
 const LAST_VERSION_WITH_NAMES: i16 = 12;

@@ -3,6 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use klar_base::ids::Time;
+use klar_wire::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
+use klar_wire::messages::join_group::{
+    JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse,
+};
+use klar_wire::messages::sync_group::{
+    SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse,
+};
+use klar_wire::{ApiKey, ErrorCode, Writer};
 
 use super::assignors::{Assignor, Subscriber};
 use super::coordinator::{Ask, Sent, pause_ms};
@@ -12,18 +21,9 @@ use super::subscription::{
     Holding, decode_assignment, decode_subscriber, encode_assignment, encode_subscription,
 };
 use super::{GroupConsumer, GroupProtocol, MemberState, NO_GENERATION};
-use crate::client::CallError;
-use crate::client::consumer::Place;
-use crate::client::links::{Answer, Lane};
-use crate::ids::Time;
-use crate::wire::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
-use crate::wire::messages::join_group::{
-    JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse,
-};
-use crate::wire::messages::sync_group::{
-    SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse,
-};
-use crate::wire::{ApiKey, ErrorCode, Writer};
+use crate::CallError;
+use crate::consumer::Place;
+use crate::links::{Answer, Lane};
 
 /// The protocol type of groups of consumers.
 const PROTOCOL_TYPE: &str = "consumer";
@@ -155,7 +155,7 @@ impl GroupConsumer {
         }
     }
 
-    fn join_request(&self) -> Result<JoinGroupRequest, crate::wire::EncodeError> {
+    fn join_request(&self) -> Result<JoinGroupRequest, klar_wire::EncodeError> {
         let remembered = self.member.remembered.as_ref();
         let holding = Holding {
             owned: self.owned.keys().cloned().collect(),
@@ -357,7 +357,7 @@ impl GroupConsumer {
                 assignment: encode_assignment(&places)?,
             })
         };
-        let assignments: Result<Vec<_>, crate::wire::EncodeError> =
+        let assignments: Result<Vec<_>, klar_wire::EncodeError> =
             plan.into_iter().map(one).collect();
         self.member.state = MemberState::Syncing;
         match assignments {

@@ -2,20 +2,21 @@
 
 use std::collections::BTreeMap;
 
+use klar_base::ids::{Offset, PartitionIndex, Time, TopicId};
+use klar_wire::messages::offset_commit::{
+    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+    OffsetCommitResponse,
+};
+use klar_wire::{ApiKey, ErrorCode, Writer};
+
 use super::coordinator::{Ask, Sent, pause_ms};
 use super::events::{GroupEvent, offsets_of};
 use super::owned::Owned;
 use super::subscription::by_topic;
 use super::{CommitPolicy, GroupConsumer};
-use crate::client::CallError;
-use crate::client::consumer::{Fetched, Place};
-use crate::client::links::Answer;
-use crate::ids::{Offset, PartitionIndex, Time, TopicId};
-use crate::wire::messages::offset_commit::{
-    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-    OffsetCommitResponse,
-};
-use crate::wire::{ApiKey, ErrorCode, Writer};
+use crate::CallError;
+use crate::consumer::{Fetched, Place};
+use crate::links::Answer;
 
 /// Last version that names topics by name.
 const LAST_WITH_NAMES: i16 = 9;

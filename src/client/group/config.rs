@@ -1,7 +1,7 @@
 //! How a member of a group is set up: Kafka's consumer configurations spelled differently, with Kafka's defaults.
 
 use super::assignors::Assignor;
-use crate::client::{CallError, LinksConfig};
+use crate::{CallError, LinksConfig};
 
 /// Topics one member may subscribe to.
 pub const MAX_TOPICS: usize = 1_000;

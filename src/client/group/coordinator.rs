@@ -1,13 +1,14 @@
 //! The broker that coordinates the group: finding it, asking it, losing it.
 
+use klar_base::ids::{BrokerId, Offset, Time};
+use klar_wire::{ApiKey, EncodeError, ErrorCode, Writer};
+
 use super::events::GroupEvent;
 use super::{GroupConsumer, MemberState};
-use crate::client::consumer::Place;
-use crate::client::finding::{self, Coordinated};
-use crate::client::links::{Answer, Lane, Links, Ticket};
-use crate::client::{Address, CallError};
-use crate::ids::{BrokerId, Offset, Time};
-use crate::wire::{ApiKey, EncodeError, ErrorCode, Writer};
+use crate::consumer::Place;
+use crate::finding::{self, Coordinated};
+use crate::links::{Answer, Lane, Links, Ticket};
+use crate::{Address, CallError};
 
 /// First pause before something is asked of a coordinator again, milliseconds (`retry.backoff.ms`).
 const FIRST_PAUSE_MS: i64 = 100;

@@ -2,9 +2,10 @@
 
 use std::collections::VecDeque;
 
-use crate::client::CallError;
-use crate::client::consumer::Place;
-use crate::ids::{BrokerId, Offset, PartitionIndex};
+use klar_base::ids::{BrokerId, Offset, PartitionIndex};
+
+use crate::CallError;
+use crate::consumer::Place;
 
 /// Events kept for a caller that does not take them; then the oldest go.
 const MAX_EVENTS: usize = 10_000;

@@ -5,18 +5,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use klar_base::ids::{PartitionIndex, Time, TopicId};
+use klar_wire::messages::consumer_group_heartbeat::{
+    Assignment, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, TopicPartitions,
+};
+use klar_wire::{ApiKey, ErrorCode, Writer};
+
 use super::coordinator::{Ask, Sent, pause_ms};
 use super::events::GroupEvent;
 use super::subscription::by_topic;
 use super::{GroupConfig, GroupConsumer, GroupProtocol, MAX_OWNED, MemberState, Subscription};
-use crate::client::CallError;
-use crate::client::consumer::Place;
-use crate::client::links::{Answer, Lane};
-use crate::ids::{PartitionIndex, Time, TopicId};
-use crate::wire::messages::consumer_group_heartbeat::{
-    Assignment, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, TopicPartitions,
-};
-use crate::wire::{ApiKey, ErrorCode, Writer};
+use crate::CallError;
+use crate::consumer::Place;
+use crate::links::{Answer, Lane};
 
 /// The epoch of a member that joins.
 const JOINING: i32 = 0;

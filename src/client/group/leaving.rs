@@ -1,13 +1,14 @@
 //! The end of a membership, and the member's wakeups until then.
 
+use klar_base::ids::Time;
+use klar_wire::messages::leave_group::{LeaveGroupRequest, MemberIdentity};
+use klar_wire::{ApiKey, Writer};
+
 use super::coordinator::{Ask, Sent};
 use super::events::GroupEvent;
 use super::owned::Phase;
 use super::{CommitPolicy, GroupConsumer, GroupProtocol, MemberState};
-use crate::client::consumer::Place;
-use crate::ids::Time;
-use crate::wire::messages::leave_group::{LeaveGroupRequest, MemberIdentity};
-use crate::wire::{ApiKey, Writer};
+use crate::consumer::Place;
 
 /// How long leaving may take, commit included, milliseconds.
 const LEAVE_PATIENCE_MS: i64 = 5_000;

@@ -24,25 +24,25 @@ mod view;
 
 use std::collections::BTreeMap;
 
-pub use self::assignors::Assignor;
-pub use self::config::{CommitPolicy, GroupConfig, GroupProtocol, OffsetReset, Subscription};
-pub use self::events::{GroupEvent, PartitionOffset};
-pub use self::view::{MemberState, OwnedView};
+use klar_base::ids::{Offset, PartitionIndex, Time};
+use klar_inspect::Isolation;
 
+pub use self::assignors::Assignor;
 use self::classic::Classic;
 use self::commits::{Commits, Staged};
+pub use self::config::{CommitPolicy, GroupConfig, GroupProtocol, OffsetReset, Subscription};
 use self::coordinator::{Coordinator, Sent};
 use self::events::Events;
+pub use self::events::{GroupEvent, PartitionOffset};
 use self::kip848::Modern;
 use self::leaving::Leaving;
 use self::owned::{Owned, Release};
 use self::topics::Subscribed;
+pub use self::view::{MemberState, OwnedView};
 use super::consumer::{Fetched, Place, Start};
 use super::links::{Answer, Links, Ticket};
 use super::machine::OverLinks;
 use super::{CallError, ClusterView, Consumer, ConsumerConfig};
-use crate::ids::{Offset, PartitionIndex, Time};
-use crate::inspect::Isolation;
 
 /// Partitions one member may be given; an assignment of more is refused.
 pub const MAX_OWNED: usize = 10_000;

@@ -2,19 +2,20 @@
 
 use std::collections::BTreeMap;
 
+use klar_base::ids::{Offset, PartitionIndex, Time, TopicId};
+use klar_wire::messages::offset_fetch::{
+    OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
+    OffsetFetchResponse, OffsetFetchResponsePartitions,
+};
+use klar_wire::{ApiKey, ErrorCode, Writer};
+
 use super::coordinator::{Ask, Sent, pause_ms};
 use super::owned::Phase;
 use super::subscription::by_topic;
 use super::{GroupConsumer, MemberState, OffsetReset};
-use crate::client::CallError;
-use crate::client::consumer::{Place, Start};
-use crate::client::links::Answer;
-use crate::ids::{Offset, PartitionIndex, Time, TopicId};
-use crate::wire::messages::offset_fetch::{
-    OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
-    OffsetFetchResponse, OffsetFetchResponsePartitions,
-};
-use crate::wire::{ApiKey, ErrorCode, Writer};
+use crate::CallError;
+use crate::consumer::{Place, Start};
+use crate::links::Answer;
 
 /// First version that asks for several groups.
 const FIRST_OF_GROUPS: i16 = 8;

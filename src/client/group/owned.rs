@@ -5,13 +5,14 @@
 
 use std::collections::BTreeSet;
 
+use klar_base::ids::{Offset, Time};
+use klar_wire::ErrorCode;
+
 use super::events::GroupEvent;
 use super::{CommitPolicy, GroupConsumer, MAX_OWNED, MemberState};
-use crate::client::consumer::{Fetched, Place, Start};
-use crate::client::links::Ticket;
-use crate::client::{CallError, ConsumerEvent};
-use crate::ids::{Offset, Time};
-use crate::wire::ErrorCode;
+use crate::consumer::{Fetched, Place, Start};
+use crate::links::Ticket;
+use crate::{CallError, ConsumerEvent};
 
 /// A partition that could not be read is tried again after this pause, milliseconds.
 const READ_AGAIN_MS: i64 = 1_000;

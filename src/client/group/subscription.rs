@@ -4,18 +4,18 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-
-use super::assignors::{Assignor, Subscriber};
-use crate::client::consumer::Place;
-use crate::ids::PartitionIndex;
-use crate::wire::messages::consumer_protocol_assignment::{
+use klar_base::ids::PartitionIndex;
+use klar_wire::messages::consumer_protocol_assignment::{
     self as assignment, ConsumerProtocolAssignment,
 };
-use crate::wire::messages::consumer_protocol_subscription::{
+use klar_wire::messages::consumer_protocol_subscription::{
     self as subscription, ConsumerProtocolSubscription,
 };
-use crate::wire::messages::join_group::JoinGroupResponseMember;
-use crate::wire::{DecodeError, EncodeError, Reader, Writer};
+use klar_wire::messages::join_group::JoinGroupResponseMember;
+use klar_wire::{DecodeError, EncodeError, Reader, Writer};
+
+use super::assignors::{Assignor, Subscriber};
+use crate::consumer::Place;
 
 /// The version written; any is read.
 const VERSION: i16 = 3;

@@ -1,10 +1,10 @@
 //! Which topics the member reads: those named, or those whose names match.
 
+use klar_base::ids::Time;
 use regex_automata::meta::Regex;
 
 use super::{GroupConfig, GroupConsumer, GroupProtocol, MemberState, Subscription};
-use crate::client::CallError;
-use crate::ids::Time;
+use crate::CallError;
 
 /// The topics a member subscribes to, as far as it knows.
 pub(super) struct Subscribed {

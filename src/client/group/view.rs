@@ -1,9 +1,10 @@
 //! The visible state of a member.
 
+use klar_base::ids::{BrokerId, Offset, PartitionIndex};
+
 use super::GroupConsumer;
 use super::owned::Phase;
-use crate::client::{CallError, GroupMetadata, Progress};
-use crate::ids::{BrokerId, Offset, PartitionIndex};
+use crate::{CallError, GroupMetadata, Progress};
 
 /// Where a member stands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -99,7 +100,8 @@ impl GroupConsumer {
     }
 
     /// Whether records of a partition wait for their commit and are given out then, wherever reading has moved.
-    pub(crate) fn has_staged(&self, place: &super::Place) -> bool {
+    #[doc(hidden)]
+    pub fn has_staged(&self, place: &super::Place) -> bool {
         self.staged
             .as_ref()
             .is_some_and(|staged| staged.holds(place))

@@ -1,12 +1,10 @@
 //! One batch on its way: filled, encoded, sent, perhaps sent again.
 
 use bytes::Bytes;
+use klar_base::ids::{ProducerEpoch, ProducerId, Time};
+use klar_wire::records::{BatchBuilder, BatchView, Codec, HeaderSlice, OwnedRecord, set_producer};
 
 use super::{ProducerRecord, SendId};
-use crate::ids::{ProducerEpoch, ProducerId, Time};
-use crate::wire::records::{
-    BatchBuilder, BatchView, Codec, HeaderSlice, OwnedRecord, set_producer,
-};
 
 /// Most bytes a batch being split may expand to.
 const SPLIT_LIMIT_BYTES: usize = 256 * 1024 * 1024;

@@ -3,19 +3,20 @@
 
 use std::collections::BTreeMap;
 
-use super::transactions::{GroupOffsets, TransactionEvent, TransactionPhase, Transactions};
-use super::{Identity, Producer};
-use crate::client::finding::{self, Coordinated};
-use crate::client::links::{Answer, Lane, Ticket};
-use crate::client::{Address, CallError};
-use crate::ids::{PartitionIndex, ProducerEpoch, ProducerId, Time};
-use crate::wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
-use crate::wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
-use crate::wire::messages::txn_offset_commit::{
+use klar_base::ids::{PartitionIndex, ProducerEpoch, ProducerId, Time};
+use klar_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
+use klar_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use klar_wire::messages::txn_offset_commit::{
     TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
     TxnOffsetCommitResponse,
 };
-use crate::wire::{ApiKey, EncodeError, ErrorCode, Writer};
+use klar_wire::{ApiKey, EncodeError, ErrorCode, Writer};
+
+use super::transactions::{GroupOffsets, TransactionEvent, TransactionPhase, Transactions};
+use super::{Identity, Producer};
+use crate::finding::{self, Coordinated};
+use crate::links::{Answer, Lane, Ticket};
+use crate::{Address, CallError};
 
 /// First pause before a coordinator is asked again, milliseconds (`retry.backoff.ms`).
 const FIRST_PAUSE_MS: i64 = 100;
@@ -242,7 +243,7 @@ impl Producer {
         }
     }
 
-    fn transmit(&mut self, now: Time, link: crate::client::LinkId, request: Request) {
+    fn transmit(&mut self, now: Time, link: crate::LinkId, request: Request) {
         let (key, lowest, highest) = request.api();
         let version = self.links.version(link, key, highest);
         let Some(version) = version.filter(|version| *version >= lowest) else {

@@ -14,22 +14,21 @@ mod transactions;
 
 use std::collections::{BTreeMap, VecDeque};
 
+use klar_base::ids::{BrokerId, Offset, PartitionIndex, ProducerEpoch, ProducerId, Time};
+use klar_inspect::{Acks, Compression, ProducerSettings};
+use klar_wire::ErrorCode;
+use klar_wire::records::{BatchBuilder, Codec};
 use thiserror::Error;
 
-pub(crate) use self::batch::Stamp;
-pub use self::transactions::{GroupMetadata, OutOfTurn, TransactionEvent, TransactionPhase};
-
+pub use self::batch::Stamp;
 use self::batch::{Batch, header_slices};
 use self::queue::Queue;
 use self::transactions::Transactions;
+pub use self::transactions::{GroupMetadata, OutOfTurn, TransactionEvent, TransactionPhase};
 use super::links::{Answer, Links, Ticket};
 use super::machine::OverLinks;
 use super::throttle::Throttles;
 use super::{CallError, LinksConfig, Partitioner};
-use crate::ids::{BrokerId, Offset, PartitionIndex, ProducerEpoch, ProducerId, Time};
-use crate::inspect::{Acks, Compression, ProducerSettings};
-use crate::wire::ErrorCode;
-use crate::wire::records::{BatchBuilder, Codec};
 
 /// How a producer sends.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -65,7 +64,7 @@ impl ProducerConfig {
             links,
             acks: settings.acks,
             idempotence: settings.idempotence,
-            codec: settings.compression.codec(),
+            codec: codec_of(settings.compression),
             linger_ms: 5,
             batch_bytes: 64 * 1024,
             max_request_bytes: 1024 * 1024,
@@ -76,15 +75,14 @@ impl ProducerConfig {
     }
 }
 
-impl Compression {
-    pub(crate) fn codec(self) -> Codec {
-        match self {
-            Compression::None => Codec::None,
-            Compression::Gzip => Codec::Gzip,
-            Compression::Snappy => Codec::Snappy,
-            Compression::Lz4 => Codec::Lz4,
-            Compression::Zstd => Codec::Zstd,
-        }
+/// The codec of the batches that a producer with this setting writes.
+pub fn codec_of(compression: Compression) -> Codec {
+    match compression {
+        Compression::None => Codec::None,
+        Compression::Gzip => Codec::Gzip,
+        Compression::Snappy => Codec::Snappy,
+        Compression::Lz4 => Codec::Lz4,
+        Compression::Zstd => Codec::Zstd,
     }
 }
 
@@ -518,7 +516,7 @@ impl Identity {
 }
 
 /// Bytes a record may take in a batch.
-pub(crate) fn record_bytes(record: &ProducerRecord) -> usize {
+pub fn record_bytes(record: &ProducerRecord) -> usize {
     BatchBuilder::record_bytes(
         record.key.as_deref(),
         record.value.as_deref(),

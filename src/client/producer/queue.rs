@@ -5,8 +5,9 @@
 
 use std::collections::VecDeque;
 
+use klar_base::ids::{ProducerEpoch, ProducerId, Time};
+
 use super::batch::{Batch, Stamp};
-use crate::ids::{ProducerEpoch, ProducerId, Time};
 
 /// What waits for one partition.
 #[derive(Debug, Default)]

@@ -2,19 +2,20 @@
 
 use std::collections::BTreeMap;
 
-use super::batch::Batch;
-use super::coordinators::CONCURRENT_PAUSE_MS;
-use super::{Identity, Producer, SentBatch};
-use crate::client::CallError;
-use crate::client::links::{Answer, FIRST_PAUSE_MS, Ticket};
-use crate::ids::{BrokerId, Offset, PartitionIndex, ProducerEpoch, ProducerId, Time};
-use crate::inspect::Acks;
-use crate::wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
-use crate::wire::messages::produce::{
+use klar_base::ids::{BrokerId, Offset, PartitionIndex, ProducerEpoch, ProducerId, Time};
+use klar_inspect::Acks;
+use klar_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use klar_wire::messages::produce::{
     PartitionProduceData, PartitionProduceResponse, ProduceRequest, ProduceResponse,
     TopicProduceData,
 };
-use crate::wire::{ApiKey, ErrorCode, Writer};
+use klar_wire::{ApiKey, ErrorCode, Writer};
+
+use super::batch::Batch;
+use super::coordinators::CONCURRENT_PAUSE_MS;
+use super::{Identity, Producer, SentBatch};
+use crate::CallError;
+use crate::links::{Answer, FIRST_PAUSE_MS, Ticket};
 
 /// Last version of Produce that names topics by name.
 const LAST_VERSION_WITH_NAMES: i16 = 12;
@@ -143,7 +144,7 @@ impl Producer {
         if batches.is_empty() {
             return;
         }
-        let zeros = crate::ids::TopicId::ZERO;
+        let zeros = klar_base::ids::TopicId::ZERO;
         if request
             .topic_data
             .iter()
@@ -314,7 +315,7 @@ impl Producer {
         &mut self,
         now: Time,
         sent: SentBatch,
-        judge: impl FnOnce(&Batch, crate::wire::records::Codec) -> Outcome,
+        judge: impl FnOnce(&Batch, klar_wire::records::Codec) -> Outcome,
     ) {
         let SentBatch {
             topic,
@@ -403,7 +404,7 @@ enum Outcome {
 fn judge(
     answer: Option<PartitionProduceResponse>,
     batch: &Batch,
-    codec: crate::wire::records::Codec,
+    codec: klar_wire::records::Codec,
 ) -> Outcome {
     let Some(answer) = answer else {
         return Outcome::Unknown("the broker did not answer for the partition".to_owned());
@@ -466,7 +467,7 @@ fn judge(
 fn add_partition(
     request: &mut ProduceRequest,
     topic: &str,
-    topic_id: crate::ids::TopicId,
+    topic_id: klar_base::ids::TopicId,
     partition: PartitionIndex,
     records: bytes::Bytes,
 ) {

@@ -1,14 +1,16 @@
 //! Batches whose producer id and sequence the caller chooses, so that a later process can repeat them (KIP-98).
 
+use klar_base::ids::{PartitionIndex, Time};
+use klar_wire::records::Codec;
+
 use super::batch::{Batch, Stamp};
 use super::{Identity, Producer, ProducerRecord, SendId, record_bytes};
-use crate::ids::{PartitionIndex, Time};
-use crate::wire::records::Codec;
 
 impl Producer {
     /// Hands over records as exactly one batch with one [`Delivery`](super::Delivery). The batch is never split and never
     /// gets another stamp. The caller limits its size, and does not use [`send`](Self::send) on the same producer.
-    pub(crate) fn send_stamped(
+    #[doc(hidden)]
+    pub fn send_stamped(
         &mut self,
         now: Time,
         (topic, partition): (&str, PartitionIndex),

@@ -9,12 +9,12 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use klar_base::ids::{Offset, PartitionIndex, Time};
 use thiserror::Error;
 
 use super::coordinators::{Coordinators, Request};
 use super::{Homeless, Producer, ProducerConfig};
-use crate::client::CallError;
-use crate::ids::{Offset, PartitionIndex, Time};
+use crate::CallError;
 
 /// What a producer with a `transactional.id` does now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

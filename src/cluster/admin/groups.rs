@@ -5,15 +5,16 @@
 
 use std::collections::BTreeMap;
 
-use super::group_admin::{Change, GroupAdmin};
-use crate::client::{
+use klar_base::ids::{Offset, PartitionIndex, Time};
+use klar_client::{
     CallError, Consumer, ConsumerConfig, ConsumerEvent, LinksConfig, Machine as _, OffsetQuery,
     Start,
 };
-use crate::cluster::concluded::Concluded;
-use crate::cluster::wires::Client;
-use crate::ids::{Offset, PartitionIndex, Time};
-use crate::inspect::{Command, CommandId, Done, Failure};
+use klar_inspect::{Command, CommandId, Done, Failure};
+
+use super::group_admin::{Change, GroupAdmin};
+use crate::concluded::Concluded;
+use crate::wires::Client;
 
 /// The clients and what they were asked.
 pub struct Groups {

@@ -5,10 +5,10 @@
 
 use std::fmt::Write as _;
 
-use crate::client::{AdminAnswer, AdminRequest, CallError, Placed, Placement};
-use crate::ids::{BrokerId, PartitionIndex};
-use crate::inspect::{Command, Failure};
-use crate::wire::ErrorCode;
+use klar_base::ids::{BrokerId, PartitionIndex};
+use klar_client::{AdminAnswer, AdminRequest, CallError, Placed, Placement};
+use klar_inspect::{Command, Failure};
+use klar_wire::ErrorCode;
 
 /// Partitions a refusal names; of more it says how many.
 const NAMED: usize = 3;

@@ -5,11 +5,12 @@
 
 use std::collections::BTreeMap;
 
+use klar_base::ids::Time;
+use klar_client::{Admin, AdminAnswer, AdminRequest, LinksConfig, OperationId};
+use klar_inspect::{Command, CommandId, Failure, UNDO_DELETE_MS};
+
 use super::placing::{Next, Placing};
-use crate::client::{Admin, AdminAnswer, AdminRequest, LinksConfig, OperationId};
-use crate::cluster::concluded::Concluded;
-use crate::ids::Time;
-use crate::inspect::{Command, CommandId, Failure, UNDO_DELETE_MS};
+use crate::concluded::Concluded;
 
 /// The admin and what it was asked.
 pub struct Topics {

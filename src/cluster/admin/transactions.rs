@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use crate::client::{
+use klar_base::ids::Time;
+use klar_client::{
     AbortAnswer, AbortRequest, CallError, LinksConfig, OperationId, TransactionAdmin,
 };
-use crate::cluster::concluded::Concluded;
-use crate::ids::Time;
-use crate::inspect::{Command, CommandId, Failure, one_line};
-use crate::wire::ErrorCode;
+use klar_inspect::{Command, CommandId, Failure, one_line};
+use klar_wire::ErrorCode;
+
+use crate::concluded::Concluded;
 
 /// The client and what it was asked.
 pub struct Transactions {

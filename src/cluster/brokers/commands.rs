@@ -2,13 +2,14 @@
 //!
 //! Each command ends once, when what it asked for has happened or can no longer happen.
 
+use klar_base::ids::BrokerId;
+use klar_base::links::{End, Wire};
+use klar_inspect::{BrokerState, Command, CommandId, EventKind, Failure, MAX_LINK_DELAY_MS};
+use klar_system::patiently;
+
 use super::ports::open_another;
 use super::{Brokers, Concluded, Member};
-use crate::cluster::MAX_BROKERS;
-use crate::ids::BrokerId;
-use crate::inspect::{BrokerState, Command, CommandId, EventKind, Failure, MAX_LINK_DELAY_MS};
-use crate::links::{End, Wire};
-use crate::system::patiently;
+use crate::MAX_BROKERS;
 
 /// A command that is done when its broker has come so far.
 pub(super) struct Wait {

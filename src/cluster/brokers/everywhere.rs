@@ -1,11 +1,11 @@
 //! An order to every running broker, with the answers and the brokers that gave none.
 
+use klar_base::ids::BrokerId;
+use klar_runtime::Order;
 use tokio::sync::oneshot;
 use tokio::task::spawn_local;
 
 use super::{Brokers, Found};
-use crate::ids::BrokerId;
-use crate::runtime::Order;
 
 /// What the brokers answered.
 #[derive(Debug)]

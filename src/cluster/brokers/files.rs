@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
-use crate::ids::{BrokerId, Offset};
-use crate::inspect::{
+use klar_base::ids::{BrokerId, Offset};
+use klar_inspect::{
     BrokerFiles, DIRECTORIES_LISTED, DIRECTORY_FILES_LISTED, DirectoryFiles, FILES_LISTED,
     FileKind, LeftFile,
 };
-use crate::storage::{RealDisk, survey};
-use crate::system::exact;
+use klar_storage::{RealDisk, survey};
+use klar_system::exact;
 
 /// Everything in a broker's directory, as far as the limits go.
 pub fn files_of(broker: BrokerId, dir: &Path) -> BrokerFiles {
@@ -137,8 +137,9 @@ fn sentence(path: &Path, error: &io::Error) -> String {
 
 #[cfg(test)]
 mod tests {
+    use klar_wire::records::BatchBuilder;
+
     use super::*;
-    use crate::wire::records::BatchBuilder;
 
     fn segment(records: i64) -> Vec<u8> {
         let mut batch = BatchBuilder::new();

@@ -3,12 +3,13 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
+use klar_base::ids::BrokerId;
+use klar_broker::BrokerPicture;
+use klar_inspect::{BrokerState, PartitionSnapshot, TopicSnapshot, Totals};
+use klar_runtime::{BrokerThread, Ended, Listeners, Medium, Order, Port};
+
 use super::murmur::{Murmur, asked_between, is_news};
 use super::remains::Remains;
-use crate::broker::BrokerPicture;
-use crate::ids::BrokerId;
-use crate::inspect::{BrokerState, PartitionSnapshot, TopicSnapshot, Totals};
-use crate::runtime::{BrokerThread, Ended, Listeners, Medium, Order, Port};
 
 /// One broker.
 #[derive(Debug)]

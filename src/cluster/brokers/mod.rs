@@ -21,33 +21,33 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use tokio::sync::{mpsc, oneshot, watch};
-
-use super::chance;
-use super::concluded::Concluded;
-use super::listeners::Plan;
-use crate::broker::BrokerConfig;
-use crate::client::Address;
-use crate::cluster::MAX_BROKERS;
-use crate::ids::{BrokerId, Time};
-use crate::inspect::{
-    BrokerFiles, BrokerState, CommandId, Durability, EventKind, Failure, Focus, LinkSnapshot,
-    ListenerSnapshot, PaceSnapshot,
-};
-use crate::links::{End, Links};
-use crate::runtime::{
-    BrokerStart, BrokerThread, Course, Ended, Listeners, Medium, Neighbours, Order, Port, Report,
-    StallBoard, Told,
-};
-use crate::storage::{MemoryFiles, Ports, RealDisk, Roster, StorageError, Unsynced};
 pub use commands::BrokerCommand;
 use commands::{ASKED, Until, Wait, did_not_start, killed};
 pub use compacting::Compacted;
+use klar_base::ids::{BrokerId, Time};
+use klar_base::links::{End, Links};
+use klar_broker::BrokerConfig;
+use klar_client::Address;
+use klar_inspect::{
+    BrokerFiles, BrokerState, CommandId, Durability, EventKind, Failure, Focus, LinkSnapshot,
+    ListenerSnapshot, PaceSnapshot,
+};
+use klar_runtime::{
+    BrokerStart, BrokerThread, Course, Ended, Listeners, Medium, Neighbours, Order, Port, Report,
+    StallBoard, Told,
+};
+use klar_storage::{MemoryFiles, Ports, RealDisk, Roster, StorageError, Unsynced};
 use member::{Member, Seen, bootstrap, reachable};
 use pace::{Changed, Pace, PaceCommand};
 use plug::Plug;
 use remains::{Found, list_for, look_for};
 pub use retaining::Retained;
+use tokio::sync::{mpsc, oneshot, watch};
+
+use super::chance;
+use super::concluded::Concluded;
+use super::listeners::Plan;
+use crate::MAX_BROKERS;
 
 /// What every broker of the cluster is started with.
 #[derive(Debug, Clone)]

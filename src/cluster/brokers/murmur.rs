@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::broker::BrokerPicture;
-use crate::ids::{BrokerId, ConnectionId};
-use crate::inspect::{
+use klar_base::ids::{BrokerId, ConnectionId};
+use klar_broker::BrokerPicture;
+use klar_inspect::{
     Asker, ConnectionSnapshot, InFlight, PartitionSnapshot, Polls, QuorumSnapshot, ReplicaSnapshot,
     TopicSnapshot, Totals,
 };

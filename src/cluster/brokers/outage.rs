@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::PathBuf;
 
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_storage::{RealDisk, Unsynced, survey};
 use tokio::sync::mpsc;
 
 use super::remains::{Found, partition_of};
-use crate::ids::{Offset, PartitionIndex};
-use crate::storage::{RealDisk, Unsynced, survey};
 
 /// What brokers agree on.
 const METADATA_TOPIC: &str = "__cluster_metadata";

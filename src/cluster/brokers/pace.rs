@@ -4,11 +4,10 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use klar_base::ids::BrokerId;
+use klar_inspect::{Command, EventKind, Failure, HeldMessage, MAX_SLOWDOWN, PaceSnapshot};
+use klar_runtime::{Clock, Course, Gate};
 use tokio::sync::watch;
-
-use crate::ids::BrokerId;
-use crate::inspect::{Command, EventKind, Failure, HeldMessage, MAX_SLOWDOWN, PaceSnapshot};
-use crate::runtime::{Clock, Course, Gate};
 
 /// What a message between brokers takes while time is slowed, microseconds of the cluster's time: about what a
 /// network in one building takes. At full speed it is what loopback takes.
@@ -270,9 +269,9 @@ impl Pace {
     /// Has all clocks go on at the pace that holds now.
     fn turn(&mut self) {
         let pace = match (self.paused, self.searching) {
-            (false, _) => crate::runtime::Pace::Slowed(self.slowdown),
-            (true, true) => crate::runtime::Pace::Slowed(SEARCH_SLOWDOWN),
-            (true, false) => crate::runtime::Pace::Still,
+            (false, _) => klar_runtime::Pace::Slowed(self.slowdown),
+            (true, true) => klar_runtime::Pace::Slowed(SEARCH_SLOWDOWN),
+            (true, false) => klar_runtime::Pace::Still,
         };
         self.courses.send_replace(self.clock.turn(pace));
     }

@@ -4,13 +4,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use klar_base::ids::{BrokerId, Offset};
+use klar_inspect::amounts::count;
+use klar_inspect::{CommandId, Durability, EventKind, PULLED, share};
+use klar_runtime::Medium;
+
 use super::commands::{ASKED, failed, killed};
 use super::outage::{self, Files, Loss, LostRecords, Outage, Partition};
 use super::{Brokers, Concluded, Member};
-use crate::ids::{BrokerId, Offset};
-use crate::inspect::amounts::count;
-use crate::inspect::{CommandId, Durability, EventKind, PULLED, share};
-use crate::runtime::Medium;
 
 /// Partitions of which a loss is told one by one; the outcome counts all.
 const LOSSES_TOLD: usize = 100;
@@ -210,8 +211,9 @@ fn told(brokers: u32, loss: &Loss) -> String {
 
 #[cfg(test)]
 mod tests {
+    use klar_base::ids::PartitionIndex;
+
     use super::*;
-    use crate::ids::PartitionIndex;
 
     #[test]
     fn an_outcome_counts_what_went() {

@@ -3,10 +3,11 @@
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
 
-use crate::cluster::listeners::{Plan, Planned, Wish};
-use crate::ids::BrokerId;
-use crate::runtime::{BindError, Listeners, Port, PortRow, bind_row};
-use crate::storage::Ports;
+use klar_base::ids::BrokerId;
+use klar_runtime::{BindError, Listeners, Port, PortRow, bind_row};
+use klar_storage::Ports;
+
+use crate::listeners::{Plan, Planned, Wish};
 
 /// The ports of one broker, one for each listener of the plan, and all their sockets.
 pub type Opened = (Vec<Port>, Listeners);
@@ -156,8 +157,9 @@ fn again(
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use std::net::{Ipv4Addr, TcpListener};
+
+    use super::*;
 
     fn numbers(row: &PortRow) -> Vec<u16> {
         let ports = row.ports.iter().map(|(port, _)| port.address().port());

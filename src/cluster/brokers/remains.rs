@@ -7,14 +7,14 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use klar_base::ids::{BrokerId, PartitionIndex};
+use klar_inspect::BrokerFiles;
+use klar_storage::{Disk as _, RealDisk, Survey, survey};
 use tokio::sync::{mpsc, oneshot};
 
 use super::files::files_of;
 use super::outage::Loss;
 use super::{Compacted, Retained};
-use crate::ids::{BrokerId, PartitionIndex};
-use crate::inspect::BrokerFiles;
-use crate::storage::{Disk as _, RealDisk, Survey, survey};
 
 /// Results not taken yet.
 pub const REMAINS_QUEUED: usize = 16;
@@ -142,8 +142,9 @@ pub fn look_for(broker: BrokerId, run: u64, dir: PathBuf, found: mpsc::Sender<Fo
 
 #[cfg(test)]
 mod tests {
+    use klar_base::ids::Offset;
+
     use super::*;
-    use crate::ids::Offset;
 
     #[test]
     fn every_log_directory_is_looked_at() {

@@ -2,12 +2,13 @@
 //!
 //! Kafka has no request for it. A broker only does earlier what it would have done at its next check.
 
+use klar_inspect::amounts::count;
+use klar_inspect::{CommandId, Failure};
+use klar_runtime::Order;
+
 use super::everywhere::Answers;
 use super::{Brokers, Found};
-use crate::cluster::concluded::Concluded;
-use crate::inspect::amounts::count;
-use crate::inspect::{CommandId, Failure};
-use crate::runtime::Order;
+use crate::concluded::Concluded;
 
 /// What brokers made of it.
 #[derive(Debug)]

@@ -9,15 +9,15 @@ mod scan;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use crate::client::{
+use klar_base::ids::{Offset, PartitionIndex, Time};
+use klar_client::{
     CallError, Consumer, ConsumerConfig, ConsumerEvent, Fetched, LinksConfig, Machine as _,
     OffsetQuery, Start,
 };
-use crate::ids::{Offset, PartitionIndex, Time};
-use crate::inspect::{
+use klar_inspect::{
     Browse, BrowseFrom, BrowseQuery, BrowseRow, BrowseState, Failure, MAX_BROWSE_ROWS,
 };
-use crate::wire::records::{BatchError, MAX_DECOMPRESSED_BYTES};
+use klar_wire::records::{BatchError, MAX_DECOMPRESSED_BYTES};
 pub use row::Filter;
 use row::row_of;
 use scan::Scan;

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use crate::ids::PartitionIndex;
-use crate::inspect::{BrowseQuery, BrowseRow, ROW_BYTES};
-use crate::wire::records::{Record, murmur2};
+use klar_base::ids::PartitionIndex;
+use klar_inspect::{BrowseQuery, BrowseRow, ROW_BYTES};
+use klar_wire::records::{Record, murmur2};
 
 /// A filter, prepared once for many records.
 #[derive(Debug, Clone)]

@@ -3,7 +3,7 @@
 //! A forward scan goes from its start to where the log ended when the search began; a live tail has no end. A backward
 //! scan goes in windows from the end to the log start, and reads each window forward.
 
-use crate::ids::Offset;
+use klar_base::ids::Offset;
 
 /// Records of the first window of a backward scan.
 const FIRST_WINDOW: i64 = 64;

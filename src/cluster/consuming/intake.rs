@@ -4,17 +4,18 @@
 
 use std::collections::BTreeMap;
 
-use crate::client::{
+use klar_base::ids::{Offset, PartitionIndex, Time, TopicId};
+use klar_client::{
     Assignor, CallError, CommitPolicy, Consumer, ConsumerConfig, ConsumerEvent, Fetched,
     GroupConfig, GroupConsumer, GroupEvent, GroupProtocol, LinksConfig, Machine, MemberState,
     OffsetReset, Start, Subscription,
 };
-use crate::cluster::chance;
-use crate::ids::{Offset, PartitionIndex, Time, TopicId};
-use crate::inspect::{
+use klar_inspect::{
     AutoOffsetReset, ClassicAssignor, CommitWhen, ConsumedPartition, ConsumerReads, Failure,
     Isolation, MemberPlan, MemberProtocol, MembershipSnapshot, Place, ReadFrom, Subscribed,
 };
+
+use crate::chance;
 
 /// Kafka's default of `heartbeat.interval.ms`.
 const HEARTBEAT_MS: i32 = 3_000;

@@ -8,16 +8,17 @@ mod worker;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::concluded::Concluded;
-use super::wires::Client;
-use super::wires::links;
-use crate::client::{Address, Machine};
-use crate::ids::Time;
-use crate::inspect::{
+use klar_base::ids::Time;
+use klar_client::{Address, Machine};
+use klar_inspect::{
     CONSUMERS_ENDED, CONSUMERS_RUNNING, CommandId, ConsumerPlan, ConsumerReads, ConsumerSnapshot,
     ConsumerState, Done, Failure, IsolatedPlan, Isolation, one_line,
 };
 use worker::Worker;
+
+use super::concluded::Concluded;
+use super::wires::Client;
+use super::wires::links;
 
 /// All of klar's own consumers.
 pub struct Consuming {
@@ -296,10 +297,11 @@ fn started(plan: &ConsumerPlan, consumers: &[u64]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::inspect::{
+    use klar_inspect::{
         AutoOffsetReset, ClassicAssignor, CommitWhen, MemberPlan, MemberProtocol, Subscribed,
     };
+
+    use super::*;
 
     fn consuming() -> Consuming {
         let address: std::net::SocketAddr = "127.0.0.1:9092".parse().unwrap();

@@ -6,14 +6,15 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use super::intake::{Intake, Note};
-use crate::client::{Fetched, LinksConfig};
-use crate::ids::{Offset, Time};
-use crate::inspect::{
+use klar_base::ids::{Offset, Time};
+use klar_client::{Fetched, LinksConfig};
+use klar_inspect::{
     CONSUMED_BYTES, CONSUMED_SHOWN, ConsumedRecord, ConsumerPlan, ConsumerReads, ConsumerSnapshot,
     ConsumerState, Failure, Isolation, MAX_CONSUMER_RATE, MAX_POLL_RECORDS, Place, RECORDS_SHOWN,
 };
-use crate::wire::records::{MAX_DECOMPRESSED_BYTES, murmur2};
+use klar_wire::records::{MAX_DECOMPRESSED_BYTES, murmur2};
+
+use super::intake::{Intake, Note};
 
 /// Records are processed in steps at least this far apart, milliseconds.
 const STEP_MS: i64 = 5;
@@ -324,7 +325,7 @@ impl Worker {
     }
 }
 
-fn taken(piece: &Fetched, record: &crate::wire::records::Record<'_>) -> Taken {
+fn taken(piece: &Fetched, record: &klar_wire::records::Record<'_>) -> Taken {
     let begin = |bytes: &[u8]| bytes[..bytes.len().min(CONSUMED_BYTES)].to_vec();
     let length = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len) as u64;
     Taken {

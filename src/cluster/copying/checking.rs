@@ -5,13 +5,14 @@
 
 use std::collections::BTreeMap;
 
+use klar_base::ids::{PartitionIndex, ProducerId};
+use klar_inspect::amounts::{count, counted};
+use klar_inspect::{CopyProgress, CopyReport, CopyState, Failure, Isolation, PartitionReport};
+
 use super::digest::Digest;
 use super::journal::{Journal, Topic};
 use super::settings::is_compacted;
 use super::{Job, failure};
-use crate::ids::{PartitionIndex, ProducerId};
-use crate::inspect::amounts::{count, counted};
-use crate::inspect::{CopyProgress, CopyReport, CopyState, Failure, Isolation, PartitionReport};
 
 type Found = BTreeMap<PartitionIndex, (u64, Digest)>;
 

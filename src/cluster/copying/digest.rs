@@ -3,10 +3,9 @@
 
 use std::fmt;
 
+use klar_formats::FileRecord;
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
-
-use crate::formats::FileRecord;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Digest([u8; 32]);

@@ -4,18 +4,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use klar_base::ids::{BrokerId, Offset, PartitionIndex};
+use klar_client::Call;
+use klar_inspect::amounts::counted;
+use klar_inspect::{CommandId, CopyGroups, CopyReport, Failure, GroupForecast};
+use klar_wire::ApiKey;
+use klar_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
+use klar_wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchResponse};
+
 use super::journal::Journal;
 use super::session::{CLIENT_ID, Session, accepted, until};
 use super::{Job, at};
-use crate::client::Call;
-use crate::cluster::admin::group_admin::{Change, GroupAdmin};
-use crate::cluster::transfers::reading::length;
-use crate::ids::{BrokerId, Offset, PartitionIndex};
-use crate::inspect::amounts::counted;
-use crate::inspect::{CommandId, CopyGroups, CopyReport, Failure, GroupForecast};
-use crate::wire::ApiKey;
-use crate::wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
-use crate::wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchResponse};
+use crate::admin::group_admin::{Change, GroupAdmin};
+use crate::transfers::reading::length;
 
 /// The last version of OffsetFetch that asks for one group.
 const LAST_OF_ONE_GROUP: i16 = 7;

@@ -9,14 +9,14 @@ use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
+use klar_base::ids::{Offset, PartitionIndex, ProducerEpoch, ProducerId, TopicId};
+use klar_inspect::{CopyPlan, CopyProgress, Failure, TopicForecast, UnfinishedCopy};
+use klar_system::{make_private_dir, open_regular, patiently, sync_path};
 use serde::{Deserialize, Serialize};
 
 use super::digest::Digest;
 use super::failure;
-use crate::cluster::transfers::reading::{Spans, length};
-use crate::ids::{Offset, PartitionIndex, ProducerEpoch, ProducerId, TopicId};
-use crate::inspect::{CopyPlan, CopyProgress, Failure, TopicForecast, UnfinishedCopy};
-use crate::system::{make_private_dir, open_regular, patiently, sync_path};
+use crate::transfers::reading::{Spans, length};
 
 const VERSION: u32 = 1;
 /// Below the data directory.

@@ -18,107 +18,48 @@ mod settings;
 mod slicing;
 mod writing;
 
-use std::num::NonZeroU32;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use klar_inspect::{CopyReport, CopyState, Failure};
+pub use klar_source::copying::{CopyEnd, CopyOrder, Copying};
+use klar_source::copying::{CopyWorker, RequestedStage};
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::sync::watch;
 
 pub use self::journal::unfinished_copies;
 use self::session::Session;
-use crate::access::Access;
-use crate::inspect::{Compression, CopyPlan, CopyReport, CopyState, Failure};
 
 /// Between two looks at the deadline.
 const DEADLINE_LOOK: Duration = Duration::from_millis(50);
 
-/// The source or the target of a copy.
-#[derive(Debug, Clone)]
-pub struct CopyEnd {
-    /// What messages call it.
-    pub name: String,
-    pub access: Access,
-}
-
-/// One run of a copy.
-#[derive(Debug, Clone)]
-pub struct CopyOrder {
-    pub from: CopyEnd,
-    pub to: CopyEnd,
-    pub plan: CopyPlan,
-    /// The journal is kept below this directory.
-    pub data_dir: PathBuf,
-    /// Plan afresh although an unfinished copy has the same plan.
-    pub start_over: bool,
-    pub max_records_per_s: Option<NonZeroU32>,
-    /// `None` is LZ4, and Zstandard for a record that the target takes only when it is compressed.
-    pub compression: Option<Compression>,
-}
-
-/// A copy under way. Dropping the last clone cancels it.
-#[derive(Debug, Clone)]
-pub struct Copying {
-    wish: watch::Sender<Wish>,
-    deadline: watch::Sender<Option<Instant>>,
-    state: watch::Receiver<Arc<CopyState>>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Wish {
-    Plan,
-    Run,
-    Cancel,
-}
-
-impl Copying {
-    /// Begins to plan. `wake` is called from another thread whenever the state changes.
-    pub fn plan(order: CopyOrder, wake: impl Fn() + Send + 'static) -> Copying {
-        let (wish, wishes) = watch::channel(Wish::Plan);
-        let (states, state) = watch::channel(Arc::new(CopyState::Planning { looked_at: 0 }));
-        let (deadline, deadlines) = watch::channel(None);
-        let shown = states.clone();
-        let show = move |state: CopyState| {
-            if **shown.borrow() != state {
-                shown.send_replace(Arc::new(state));
-                wake();
-            }
-        };
-        let thread = std::thread::Builder::new().name("klar-copy".into());
-        let spawned = thread.spawn(move || {
-            let ended = catch_unwind(AssertUnwindSafe(|| work(&order, wishes, &deadlines, &show)));
-            show(ended.unwrap_or_else(|_| broken("its thread panicked")));
-        });
-        if let Err(error) = spawned {
-            states.send_replace(Arc::new(broken(error)));
+/// Begins to plan a copy. `wake` is called from another thread whenever the state changes.
+pub fn plan_copy(order: CopyOrder, wake: Box<dyn Fn() + Send>) -> Copying {
+    let (
+        copying,
+        CopyWorker {
+            stages,
+            deadlines,
+            states,
+        },
+    ) = Copying::channel();
+    let shown = states.clone();
+    let show = move |state: CopyState| {
+        if **shown.borrow() != state {
+            shown.send_replace(Arc::new(state));
+            wake();
         }
-        Copying {
-            wish,
-            deadline,
-            state,
-        }
+    };
+    let thread = std::thread::Builder::new().name("klar-copy".into());
+    let spawned = thread.spawn(move || {
+        let ended = catch_unwind(AssertUnwindSafe(|| work(&order, stages, &deadlines, &show)));
+        show(ended.unwrap_or_else(|_| broken("its thread panicked")));
+    });
+    if let Err(error) = spawned {
+        states.send_replace(Arc::new(broken(error)));
     }
-
-    pub fn state(&self) -> Arc<CopyState> {
-        Arc::clone(&self.state.borrow())
-    }
-
-    /// Lets the copy write once it is planned. A plan with obstacles fails instead.
-    pub fn confirm(&self) {
-        self.wish.send_modify(|wish| *wish = Wish::Run.max(*wish));
-    }
-
-    /// Cancels the copy at this moment, without a further call. It replaces an earlier deadline.
-    pub fn cancel_at(&self, deadline: Instant) {
-        self.deadline.send_replace(Some(deadline));
-    }
-
-    /// Stops soon. The same order resumes the copy.
-    pub fn cancel(&self) {
-        self.wish.send_replace(Wish::Cancel);
-    }
+    copying
 }
 
 /// What every stage works with.
@@ -148,7 +89,7 @@ impl Job<'_> {
 
 fn work(
     order: &CopyOrder,
-    mut wishes: watch::Receiver<Wish>,
+    mut stages: watch::Receiver<RequestedStage>,
     deadline: &watch::Receiver<Option<Instant>>,
     show: &dyn Fn(CopyState),
 ) -> CopyState {
@@ -157,7 +98,7 @@ fn work(
         Ok(runtime) => runtime,
         Err(error) => return broken(error),
     };
-    let copied = Box::pin(copy(order, wishes.clone(), show));
+    let copied = Box::pin(copy(order, stages.clone(), show));
     let expired = async {
         while deadline.borrow().is_none_or(|at| Instant::now() < at) {
             tokio::time::sleep(DEADLINE_LOOK).await;
@@ -166,7 +107,7 @@ fn work(
     let ended = runtime.block_on(async {
         tokio::select! {
             biased;
-            _ = wishes.wait_for(|wish| *wish == Wish::Cancel) => CopyState::Cancelled,
+            _ = stages.wait_for(|stage| *stage == RequestedStage::Cancel) => CopyState::Cancelled,
             () = expired => CopyState::Cancelled,
             ended = copied => ended.map_or_else(CopyState::Failed, CopyState::Complete),
         }
@@ -178,7 +119,7 @@ fn work(
 
 async fn copy(
     order: &CopyOrder,
-    mut wishes: watch::Receiver<Wish>,
+    mut stages: watch::Receiver<RequestedStage>,
     show: &dyn Fn(CopyState),
 ) -> Result<CopyReport, Failure> {
     let mut job = Job {
@@ -190,7 +131,11 @@ async fn copy(
     let (forecast, journal, file) = planning::plan(&mut job).await?;
     let obstacles = forecast.obstacles.join(" ");
     show(CopyState::Planned(forecast));
-    if wishes.wait_for(|wish| *wish == Wish::Run).await.is_err() {
+    if stages
+        .wait_for(|stage| *stage == RequestedStage::Run)
+        .await
+        .is_err()
+    {
         return Err(failure("CANCELLED", "nobody confirmed the plan", ""));
     }
     if !obstacles.is_empty() {

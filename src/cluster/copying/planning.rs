@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use klar_base::ids::{ProducerEpoch, ProducerId};
+use klar_inspect::amounts::{count, counted};
+use klar_inspect::{CopyForecast, CopyTopic, Failure, TopicForecast};
 use ring::rand::{SecureRandom as _, SystemRandom};
 
 use super::journal::{Journal, JournalFile, Lane, Topic, journals};
 use super::{Job, failure, groups, refusals, settings, slicing};
-use crate::cluster::transfers::reading::length;
-use crate::ids::{ProducerEpoch, ProducerId};
-use crate::inspect::amounts::{count, counted};
-use crate::inspect::{CopyForecast, CopyTopic, Failure, TopicForecast};
+use crate::transfers::reading::length;
 
 /// Partitions in one copy: the whole journal is written for every round of batches.
 const MAX_PARTITIONS: usize = 10_000;

@@ -1,15 +1,16 @@
 //! Finds records at which a copy would stop halfway: those that klar cannot read, and those that the target refuses.
 
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_client::CallError;
+use klar_formats::FieldRules;
+use klar_inspect::{CopyState, Failure, Field, FieldChange, FieldRule};
+use klar_wire::ErrorCode;
+
 use super::Job;
 use super::journal::Topic;
 use super::settings::rule_against_compaction;
 use super::slicing::split_off_ends;
-use crate::client::CallError;
-use crate::cluster::transfers::reading::Spans;
-use crate::formats::FieldRules;
-use crate::ids::{Offset, PartitionIndex};
-use crate::inspect::{CopyState, Failure, Field, FieldChange, FieldRule};
-use crate::wire::ErrorCode;
+use crate::transfers::reading::Spans;
 
 /// Reads the first and the last record of each span, which fails if one of them has format 0 or 1.
 ///

@@ -1,15 +1,16 @@
 //! The steps of a confirmed copy, in order. Each is safe to repeat after a crash.
 
+use klar_base::ids::{ProducerEpoch, ProducerId};
+use klar_client::{AdminRequest, Call, CallError};
+use klar_inspect::amounts::counted;
+use klar_inspect::{CopyReport, CopyState, Failure};
+use klar_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use klar_wire::{ApiKey, ErrorCode};
+
 use super::journal::{Journal, JournalFile, Topic};
 use super::session::{Session, accepted};
 use super::{Job, checking, failure, groups, settings, writing};
-use crate::client::{AdminRequest, Call, CallError};
-use crate::cluster::transfers::reading::length;
-use crate::ids::{ProducerEpoch, ProducerId};
-use crate::inspect::amounts::counted;
-use crate::inspect::{CopyReport, CopyState, Failure};
-use crate::wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
-use crate::wire::{ApiKey, ErrorCode};
+use crate::transfers::reading::length;
 
 pub async fn run(
     job: &mut Job<'_>,

@@ -3,23 +3,22 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep, timeout};
-
-use super::{CopyEnd, at, failure};
-use crate::access;
-use crate::client::{
+use klar_base::ids::{BrokerId, Time};
+use klar_client::{
     Admin, AdminAnswer, AdminRequest, Call, CallError, Caller, ConfigEntry, Consumer,
     ConsumerConfig, Machine,
 };
-use crate::cluster::browse::Filter;
-use crate::cluster::transfers::reading::{Source, Spans, find_spans};
-use crate::cluster::way::Driver;
-use crate::ids::{BrokerId, Time};
-use crate::inspect::{BrowseQuery, ExportEnd, ExportPlan, Failure, Isolation};
-use crate::wire::messages::metadata::{
+use klar_inspect::{BrowseQuery, ExportEnd, ExportPlan, Failure, Isolation};
+use klar_wire::messages::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseTopic,
 };
-use crate::wire::{ApiKey, DecodeError, ErrorCode, Reader};
+use klar_wire::{ApiKey, DecodeError, ErrorCode, Reader};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{CopyEnd, at, failure};
+use crate::browse::Filter;
+use crate::transfers::reading::{Source, Spans, find_spans};
+use crate::way::Driver;
 
 pub const CLIENT_ID: &str = "klar-copy";
 /// How long a question is tried.
@@ -251,7 +250,7 @@ async fn knock(end: &CopyEnd) -> Result<(), Failure> {
         let Err(error) = end.access.dial(server).await else {
             return Ok(());
         };
-        match access::failure(&error) {
+        match klar_access::failure(&error) {
             Some(trouble) if trouble.is_final => {
                 return Err(at(&end.name, trouble.failure.clone()));
             }

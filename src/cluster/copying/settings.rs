@@ -2,19 +2,20 @@
 //!
 //! The target itself decides which settings it takes, through CreateTopics with `validate_only`.
 
+use klar_client::{Call, CallError, ConfigEntry};
+use klar_inspect::amounts::counted;
+use klar_inspect::{CopyPlan, Failure, Field, FieldChange, FieldRule, Isolation, TopicForecast};
+use klar_wire::messages::create_topics::{
+    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse,
+};
+use klar_wire::messages::metadata::MetadataResponseTopic;
+use klar_wire::{ApiKey, ErrorCode};
+
 use super::Job;
 use super::journal::Topic;
 use super::session::{Session, Settings};
 use super::slicing::offsets_in;
-use crate::client::{Call, CallError, ConfigEntry};
-use crate::cluster::transfers::reading::length;
-use crate::inspect::amounts::counted;
-use crate::inspect::{CopyPlan, Failure, Field, FieldChange, FieldRule, Isolation, TopicForecast};
-use crate::wire::messages::create_topics::{
-    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse,
-};
-use crate::wire::messages::metadata::MetadataResponseTopic;
-use crate::wire::{ApiKey, ErrorCode};
+use crate::transfers::reading::length;
 
 pub const MAX_MESSAGE_BYTES: &str = "max.message.bytes";
 const CLEANUP_POLICY: &str = "cleanup.policy";

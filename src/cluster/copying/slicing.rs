@@ -3,20 +3,21 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 
+use klar_base::ids::{BrokerId, Offset, PartitionIndex};
+use klar_client::Call;
+use klar_formats::{FieldRules, FileRecord};
+use klar_inspect::amounts::{count, counted};
+use klar_inspect::{CopyState, Failure, Isolation, MAX_LAST_RECORDS, TopicForecast, one_line};
+use klar_wire::ApiKey;
+use klar_wire::messages::describe_log_dirs::{
+    DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsResponse,
+};
+use klar_wire::messages::metadata::MetadataResponseTopic;
+
 use super::journal::Journal;
 use super::session::Session;
 use super::{Job, failure};
-use crate::client::Call;
-use crate::cluster::transfers::reading::{Source, Spans, length};
-use crate::formats::{FieldRules, FileRecord};
-use crate::ids::{BrokerId, Offset, PartitionIndex};
-use crate::inspect::amounts::{count, counted};
-use crate::inspect::{CopyState, Failure, Isolation, MAX_LAST_RECORDS, TopicForecast, one_line};
-use crate::wire::ApiKey;
-use crate::wire::messages::describe_log_dirs::{
-    DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsResponse,
-};
-use crate::wire::messages::metadata::MetadataResponseTopic;
+use crate::transfers::reading::{Source, Spans, length};
 
 /// Offsets that one step of the search for the newest records reads, all partitions together.
 const MAX_STEP_OFFSETS: u64 = 1_000_000;

@@ -6,6 +6,16 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use klar_base::ids::{Offset, PartitionIndex, ProducerId};
+use klar_client::{
+    CallError, Codec, Producer, ProducerConfig, ProducerRecord, Stamp, record_bytes,
+};
+use klar_formats::{FieldRules, FileRecord};
+use klar_inspect::{
+    Acks, Compression, CopyProgress, CopyState, Failure, Isolation, ProducerSettings,
+};
+use klar_wire::ErrorCode;
+use klar_wire::records::{BatchBuilder, BatchHeader};
 use tokio::time::{Instant, sleep_until};
 
 use super::journal::{Journal, JournalFile, Lane, Position, Topic};
@@ -13,18 +23,8 @@ use super::session::{CLIENT_ID, Session, until};
 use super::settings::{MAX_MESSAGE_BYTES, number};
 use super::slicing::unreadable;
 use super::{Job, failure};
-use crate::client::{
-    CallError, Codec, Producer, ProducerConfig, ProducerRecord, Stamp, record_bytes,
-};
-use crate::cluster::transfers::reading::{Spans, length};
-use crate::cluster::way::Driver;
-use crate::formats::{FieldRules, FileRecord};
-use crate::ids::{Offset, PartitionIndex, ProducerId};
-use crate::inspect::{
-    Acks, Compression, CopyProgress, CopyState, Failure, Isolation, ProducerSettings,
-};
-use crate::wire::ErrorCode;
-use crate::wire::records::{BatchBuilder, BatchHeader};
+use crate::transfers::reading::{Spans, length};
+use crate::way::Driver;
 
 /// Records of one round, bytes before compression. A larger record is a round by itself.
 const ROUND_BYTES: usize = 8 * 1024 * 1024;

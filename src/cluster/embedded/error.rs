@@ -3,8 +3,9 @@
 use std::fmt::{self, Write as _};
 use std::time::Duration;
 
-use crate::cluster::StartError;
-use crate::inspect::{BrokerState, ClusterSnapshot, Failure, PartitionSnapshot};
+use klar_inspect::{BrokerState, ClusterSnapshot, Failure, PartitionSnapshot};
+
+use crate::StartError;
 
 /// Events that an error has when something took too long.
 const EVENTS: usize = 8;

@@ -11,15 +11,15 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 pub use error::ClusterError;
+use klar_base::ids::{BrokerId, PartitionIndex};
+use klar_inspect::{
+    ClusterSnapshot, Command, Done, Durability, Failure, PartitionSnapshot, StartFrom,
+};
 pub use records::TopicRecord;
 
 use super::blocking::wait_until;
 use super::link::{Request, going_down};
 use super::{Cluster, ClusterConfig, MAX_BROKERS};
-use crate::ids::{BrokerId, PartitionIndex};
-use crate::inspect::{
-    ClusterSnapshot, Command, Done, Durability, Failure, PartitionSnapshot, StartFrom,
-};
 
 /// How long a method of [`Cluster`] waits, unless [`Cluster::with_time_limit`] says otherwise.
 pub const TIME_LIMIT: Duration = Duration::from_secs(30);

@@ -2,10 +2,11 @@
 
 use std::fmt;
 
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_inspect::{Acks, Command, ProduceOne, ProducerSettings};
+
 use super::ClusterError;
-use crate::cluster::{Cluster, start_file};
-use crate::ids::{Offset, PartitionIndex};
-use crate::inspect::{Acks, Command, ProduceOne, ProducerSettings};
+use crate::{Cluster, start_file};
 
 /// A record as it is in its topic.
 #[derive(Clone, PartialEq, Eq)]

@@ -11,12 +11,13 @@ mod tests;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
 
-use super::{Advertise, ClusterConfig};
-use crate::broker::{Advertised, Listener};
-use crate::ids::BrokerId;
-use crate::inspect::{ListenerPort, ListenerSnapshot};
-use crate::runtime::Port;
 use endpoints::{Endpoint, elements, endpoints, protocols};
+use klar_base::ids::BrokerId;
+use klar_broker::{Advertised, Listener};
+use klar_inspect::{ListenerPort, ListenerSnapshot};
+use klar_runtime::Port;
+
+use super::{Advertise, ClusterConfig};
 
 const LISTENERS: &str = "listeners";
 const ADVERTISED: &str = "advertised.listeners";

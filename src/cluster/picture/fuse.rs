@@ -6,16 +6,17 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use super::fuse_topics::{FusedTopics, fuse_lanes, leader_of, most_advanced, pick};
-use crate::cluster::ClusterFacts;
-use crate::cluster::brokers::member::{Seen, bootstrap};
-use crate::ids::{BrokerId, PartitionIndex, Time};
-use crate::inspect::{
+use klar_base::ids::{BrokerId, PartitionIndex, Time};
+use klar_inspect::{
     BrokerFiles, BrokerSnapshot, BrokerState, Browse, ClusterSnapshot, ConnectionSnapshot,
     ConsumerSnapshot, CoordinatorLoad, EVENTS_KEPT, Event, EventKind, Focus, GroupSnapshot,
     InFlight, LinkSnapshot, ListenerSnapshot, Made, OUTCOMES_KEPT, Outcome, PaceSnapshot, Polls,
     ProducerSnapshot, QuorumSnapshot, TopicSnapshot, Totals, TransactionSnapshot, TransferSnapshot,
 };
+
+use super::fuse_topics::{FusedTopics, fuse_lanes, leader_of, most_advanced, pick};
+use crate::ClusterFacts;
+use crate::brokers::member::{Seen, bootstrap};
 
 /// The newest events and outcomes, each bounded.
 #[derive(Debug, Default)]

@@ -7,13 +7,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::broker::BrokerPicture;
-use crate::cluster::brokers::member::Seen;
-use crate::cluster::brokers::remains::{LogLeft, Remains};
-use crate::ids::{BrokerId, PartitionIndex};
-use crate::inspect::{
+use klar_base::ids::{BrokerId, PartitionIndex};
+use klar_broker::BrokerPicture;
+use klar_inspect::{
     Lane, LogSize, PartitionSnapshot, ReplicaSnapshot, ReplicaState, TopicSnapshot,
 };
+
+use crate::brokers::member::Seen;
+use crate::brokers::remains::{LogLeft, Remains};
 
 /// The topics of the last picture, and what they were made of.
 #[derive(Debug, Default)]

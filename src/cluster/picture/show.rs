@@ -11,12 +11,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use klar_base::ids::BrokerId;
+use klar_inspect::ClusterSnapshot;
+use klar_runtime::PICTURE_INTERVAL;
 use tokio::sync::watch;
 use tokio::time::Instant;
-
-use crate::ids::BrokerId;
-use crate::inspect::ClusterSnapshot;
-use crate::runtime::PICTURE_INTERVAL;
 
 /// How long a picture waits for brokers that do not answer; they are shown as they were.
 const BROKERS_WAIT: Duration = Duration::from_millis(200);

@@ -8,19 +8,20 @@ mod transacting;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::concluded::Concluded;
-use super::wires::Client;
-use super::wires::links;
-use crate::client::{
+use klar_base::ids::{Offset, PartitionIndex, Time};
+use klar_client::{
     Address, Delivery, LinksConfig, Machine, Producer, ProducerConfig, ProducerRecord, SendId,
 };
-use crate::ids::{Offset, PartitionIndex, Time};
-use crate::inspect::{
+use klar_inspect::{
     CommandId, Done, EndTransaction, Failure, OneTransaction, PartitionBy, ProduceOne,
     ProducerPlan, ProducerSettings, ProducerSnapshot, TransactionalPlan, one_line,
     producer_client_id,
 };
 use plan::Plan;
+
+use super::concluded::Concluded;
+use super::wires::Client;
+use super::wires::links;
 
 /// How far a plan may fall behind its rate, milliseconds of records.
 pub const DEBT_MS: i64 = 500;

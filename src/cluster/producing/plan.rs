@@ -2,20 +2,20 @@
 
 use std::collections::VecDeque;
 
+use klar_base::ids::Time;
+use klar_client::{
+    CallError, LinksConfig, Machine as _, Producer, ProducerConfig, ProducerRecord, SendError,
+    Template, TransactionPhase,
+};
+use klar_inspect::{
+    CommandId, Failure, MAX_PRODUCER_RATE, OneTransaction, ProducerPlan, ProducerSettings,
+    ProducerSnapshot, TransactionalPlan,
+};
 use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
 
 use super::transacting::Transacting;
 use super::{DEBT_MS, fixed, not_taken, record_of};
-use crate::client::{
-    CallError, LinksConfig, Machine as _, Producer, ProducerConfig, ProducerRecord, SendError,
-    Template, TransactionPhase,
-};
-use crate::ids::Time;
-use crate::inspect::{
-    CommandId, Failure, MAX_PRODUCER_RATE, OneTransaction, ProducerPlan, ProducerSettings,
-    ProducerSnapshot, TransactionalPlan,
-};
 
 /// Records are made in steps at least this far apart, milliseconds.
 const STEP_MS: i64 = 5;
@@ -413,8 +413,9 @@ fn parse(text: &str) -> Result<Template, Failure> {
 
 #[cfg(test)]
 mod tests {
+    use klar_inspect::ProducerSettings;
+
     use super::*;
-    use crate::inspect::ProducerSettings;
 
     fn plan(rate: f64, count: Option<u64>) -> Result<Plan, Failure> {
         let plan = ProducerPlan {

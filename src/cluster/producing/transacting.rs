@@ -3,13 +3,14 @@
 //! A transaction that fails is aborted at once, as a loop around Kafka's own producer does, and the next record begins
 //! another one. A command that ends a transaction gets its outcome.
 
-use crate::client::{Delivery, Producer, TransactionEvent, TransactionPhase};
-use crate::cluster::concluded::Concluded;
-use crate::ids::{Offset, PartitionIndex, Time};
-use crate::inspect::amounts::counted;
-use crate::inspect::{
+use klar_base::ids::{Offset, PartitionIndex, Time};
+use klar_client::{Delivery, Producer, TransactionEvent, TransactionPhase};
+use klar_inspect::amounts::counted;
+use klar_inspect::{
     CommandId, Done, EndTransaction, Failure, TransactionalPlan, TransactionalSnapshot,
 };
+
+use crate::concluded::Concluded;
 
 /// How long somebody waits for the end of a transaction, milliseconds (`max.block.ms`).
 const PATIENCE_MS: i64 = 60_000;

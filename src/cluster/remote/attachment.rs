@@ -4,24 +4,24 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klar_base::ids::Time;
+use klar_client::Machine as _;
+use klar_inspect::{ClusterSnapshot, Command, CommandId, Failure, RemoteState};
+use klar_runtime::Clock;
+use klar_survey::Survey;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use super::Remote;
 use super::lock::{Effect, Lock, effect, only_local};
-use crate::client::Machine as _;
-use crate::cluster::callers::Callers;
-use crate::cluster::commands::{Commands, tell};
-use crate::cluster::concluded::Concluded;
-use crate::cluster::link::{Reach, Request, going_down};
-use crate::cluster::picture::fuse::Chronicle;
-use crate::cluster::picture::show::Show;
-use crate::cluster::transfers::Transfers;
-use crate::cluster::wires::{Client, EVENTS_QUEUED, Happened, WireEvent, Wires};
-use crate::ids::Time;
-use crate::inspect::{ClusterSnapshot, Command, CommandId, Failure, RemoteState};
-use crate::runtime::Clock;
-use crate::survey::Survey;
+use crate::callers::Callers;
+use crate::commands::{Commands, tell};
+use crate::concluded::Concluded;
+use crate::link::{Reach, Request, going_down};
+use crate::picture::fuse::Chronicle;
+use crate::picture::show::Show;
+use crate::transfers::Transfers;
+use crate::wires::{Client, EVENTS_QUEUED, Happened, WireEvent, Wires};
 
 /// The survey rests once a picture has been unread for so long, milliseconds.
 const UNREAD_MS: i64 = 5_000;
@@ -293,9 +293,7 @@ impl Attachment {
             producers: panels.producers,
             consumers: panels.consumers,
             transfers: self.transfers.pictures(),
-            ..self
-                .remote
-                .picture(&mut self.survey, now, self.lock.open_until)
+            ..super::picture(&self.remote, &mut self.survey, now, self.lock.open_until)
         })
     }
 }

@@ -1,7 +1,7 @@
 //! What each command may do to a remote cluster. Everything that writes is refused until the user unlocks it.
 
-use crate::ids::Time;
-use crate::inspect::{Command, Failure, MAX_UNLOCKED_MIN};
+use klar_base::ids::Time;
+use klar_inspect::{Command, Failure, MAX_UNLOCKED_MIN};
 
 /// What a command does to a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

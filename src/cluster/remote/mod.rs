@@ -11,6 +11,11 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
+use klar_base::ids::Time;
+use klar_inspect::{ClusterSnapshot, Failure, RemoteSnapshot, RemoteState};
+use klar_runtime::Clock;
+use klar_source::remote::Remote;
+use klar_survey::Survey;
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -19,21 +24,6 @@ use super::callers::Callers;
 use super::link::{ClusterLink, REQUESTS_QUEUED};
 use super::picture::show::Show;
 use super::transfers::Transfers;
-use crate::access::Access;
-use crate::ids::Time;
-use crate::inspect::{ClusterSnapshot, Failure, RemoteSnapshot, RemoteState};
-use crate::runtime::Clock;
-use crate::survey::Survey;
-
-/// Which cluster to open.
-#[derive(Debug, Clone)]
-pub struct Remote {
-    /// What the user calls it.
-    pub name: String,
-    /// It is production, and shown in red.
-    pub marked: bool,
-    pub access: Access,
-}
 
 /// An open remote cluster. Dropping it stops klar's clients there and closes all connections, without waiting for that.
 #[derive(Debug)]
@@ -50,7 +40,7 @@ impl RemoteCluster {
     pub fn open(remote: Remote) -> io::Result<RemoteCluster> {
         let now = Clock::new().now();
         let mut survey = Survey::new(now, remote.access.servers.clone());
-        let (shown, pictures) = watch::channel(Arc::new(remote.picture(&mut survey, now, None)));
+        let (shown, pictures) = watch::channel(Arc::new(picture(&remote, &mut survey, now, None)));
         let (requests, queue) = mpsc::channel(REQUESTS_QUEUED);
         let (looking, next_command) = (Arc::default(), Arc::new(AtomicU64::new(1)));
         let show = Show::new(shown.clone(), Arc::clone(&looking));
@@ -82,32 +72,30 @@ impl RemoteCluster {
     }
 }
 
-impl Remote {
-    fn picture(
-        &self,
-        survey: &mut Survey,
-        now: Time,
-        unlocked_until: Option<Time>,
-    ) -> ClusterSnapshot {
-        let (picture, remote) = survey.picture(now);
-        let servers: Vec<String> = self
-            .access
-            .servers
-            .iter()
-            .map(ToString::to_string)
-            .collect();
-        let remote = RemoteSnapshot {
-            name: self.name.clone(),
-            marked: self.marked,
-            security: self.access.security(),
-            unlocked_until,
-            ..remote
-        };
-        ClusterSnapshot {
-            bootstrap: servers.join(","),
-            remote: Some(remote),
-            ..picture
-        }
+fn picture(
+    cluster: &Remote,
+    survey: &mut Survey,
+    now: Time,
+    unlocked_until: Option<Time>,
+) -> ClusterSnapshot {
+    let (picture, remote) = survey.picture(now);
+    let servers: Vec<String> = cluster
+        .access
+        .servers
+        .iter()
+        .map(ToString::to_string)
+        .collect();
+    let remote = RemoteSnapshot {
+        name: cluster.name.clone(),
+        marked: cluster.marked,
+        security: cluster.access.security(),
+        unlocked_until,
+        ..remote
+    };
+    ClusterSnapshot {
+        bootstrap: servers.join(","),
+        remote: Some(remote),
+        ..picture
     }
 }
 

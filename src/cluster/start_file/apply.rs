@@ -3,17 +3,18 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use klar_base::ids::PartitionIndex;
+use klar_inspect::{
+    ClusterSnapshot, Command, Done, Failure, IsolatedPlan, ReplicaState, TopicSnapshot,
+};
+use klar_wire::ErrorCode;
+
 use super::format::StartFile;
 use super::load::{MissingRecords, load};
 use super::plan::{self, Step};
 use super::report::Report;
-use crate::cluster::transfers::{TopicLimits, left_out};
-use crate::cluster::way::Way;
-use crate::ids::PartitionIndex;
-use crate::inspect::{
-    ClusterSnapshot, Command, Done, Failure, IsolatedPlan, ReplicaState, TopicSnapshot,
-};
-use crate::wire::ErrorCode;
+use crate::transfers::{TopicLimits, left_out};
+use crate::way::Way;
 
 /// Applies a file to a cluster that looks like this, and notes in `report` what was done and what failed. An error ended
 /// the errand.

@@ -3,15 +3,16 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::format::StartFile;
-use super::plan;
-use super::report::Report;
-use crate::cluster::way::Way;
-use crate::ids::TopicId;
-use crate::inspect::{
+use klar_base::ids::TopicId;
+use klar_inspect::{
     BrokerState, ClusterSnapshot, Command, ConsumerSnapshot, Failure, Made, ProducerSnapshot,
     TopicSnapshot,
 };
+
+use super::format::StartFile;
+use super::plan;
+use super::report::Report;
+use crate::way::Way;
 
 /// What brokers answer if it is gone already.
 const GONE: [&str; 2] = ["GROUP_ID_NOT_FOUND", "UNKNOWN_TOPIC_OR_PARTITION"];

@@ -4,19 +4,19 @@
 
 use std::ops::Range;
 
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_inspect::{
+    Acks, AutoOffsetReset, ClassicAssignor, Command, CommitWhen, Compression, ConsumerPlan,
+    ConsumerReads, Isolation, MemberPlan, MemberProtocol, PartitionBy, ProducerPlan,
+    ProducerSettings, ProducerSnapshot, ReadFrom, Subscribed, TRANSACTION_TIMEOUT_MS,
+    TransactionalPlan,
+};
 use serde::Deserialize;
 use toml::Spanned;
 
 use super::format::{StartConsumers, Wrong};
 use super::records::moment;
 use super::values::{Pairs, Setting};
-use crate::ids::{Offset, PartitionIndex};
-use crate::inspect::{
-    Acks, AutoOffsetReset, ClassicAssignor, Command, CommitWhen, Compression, ConsumerPlan,
-    ConsumerReads, Isolation, MemberPlan, MemberProtocol, PartitionBy, ProducerPlan,
-    ProducerSettings, ProducerSnapshot, ReadFrom, Subscribed, TRANSACTION_TIMEOUT_MS,
-    TransactionalPlan,
-};
 
 /// Kafka's `session.timeout.ms`, milliseconds.
 pub const SESSION_TIMEOUT_MS: i32 = 45_000;

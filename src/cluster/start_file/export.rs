@@ -4,16 +4,17 @@ use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
+use klar_broker::without_effect;
+use klar_formats::{FileRecord, RecordWriter};
+use klar_inspect::{ClusterSnapshot, Done, Failure, FileFormat, GroupSnapshot, TopicSnapshot};
+use klar_system::NewFile;
+
 use super::clients::StartProducer;
 use super::format::{At, RecordsOrigin, StartConsumers, StartFile, StartGroup, StartTopic};
 use super::plan;
 use super::unload::{Unloaded, spans, unload};
-use crate::broker::without_effect;
-use crate::cluster::listeners::SETTINGS;
-use crate::cluster::way::Way;
-use crate::formats::{FileRecord, RecordWriter};
-use crate::inspect::{ClusterSnapshot, Done, Failure, FileFormat, GroupSnapshot, TopicSnapshot};
-use crate::system::NewFile;
+use crate::listeners::SETTINGS;
+use crate::way::Way;
 
 /// What to write, and where.
 pub struct Order {
@@ -183,7 +184,7 @@ fn described_group(
         .iter()
         .filter(|topic| is_exported(topic, picture))
     {
-        let position = |partition: &crate::inspect::PartitionSnapshot| {
+        let position = |partition: &klar_inspect::PartitionSnapshot| {
             let committed = group.offset(&topic.name, partition.index)?.committed;
             let records = unloaded.get(&(topic.name.clone(), partition.index));
             let before = |records: &Vec<(_, FileRecord)>| {

@@ -7,6 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::Path;
 
+use klar_formats::FileRecord;
+use klar_inspect::{CONSUMERS_RUNNING, Column, Compression, ConsumerPlan, Isolation};
 use serde::de::{Deserializer, SeqAccess, Visitor};
 use serde::{Deserialize, de};
 use toml::Spanned;
@@ -16,9 +18,7 @@ use super::clients::{RawConsumer, RawProducer, StartProducer};
 use super::records::{self, RecordsLoader};
 use super::values::Setting;
 use super::{ENTRIES, in_words};
-use crate::cluster::MAX_BROKERS;
-use crate::formats::FileRecord;
-use crate::inspect::{CONSUMERS_RUNNING, Column, Compression, ConsumerPlan, Isolation};
+use crate::MAX_BROKERS;
 
 /// Partitions that the brokers allow a topic.
 pub(super) const MAX_PARTITIONS: i32 = 10_000;

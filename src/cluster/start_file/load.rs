@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use klar_client::{CallError, Producer, ProducerConfig, ProducerRecord, SendError};
+use klar_formats::FileRecord;
+use klar_inspect::{Acks, Compression, Failure, ProducerSettings};
+
 use super::CLIENT_ID;
-use crate::client::{CallError, Producer, ProducerConfig, ProducerRecord, SendError};
-use crate::cluster::transfers::{MAX_RECORD_BYTES, TopicLimits};
-use crate::cluster::way::{Driver, Turn};
-use crate::formats::FileRecord;
-use crate::inspect::{Acks, Compression, Failure, ProducerSettings};
+use crate::transfers::{MAX_RECORD_BYTES, TopicLimits};
+use crate::way::{Driver, Turn};
 
 /// A batch this large is sent without waiting, bytes.
 const BATCH_BYTES: usize = 256 * 1024;

@@ -22,17 +22,16 @@ use std::io::Read as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use tokio::sync::mpsc;
-
 pub use format::StartFile;
+use klar_inspect::{Command, CommandId, Done, Failure, MADE_KEPT, Made, StartFrom};
+use klar_system::open_regular;
+use tokio::sync::mpsc;
 
 use self::report::Report;
 use self::unload::Unloaded;
 use super::concluded::Concluded;
 use super::link::{ErrandEnd, Request};
 use super::way::{Way, set_out};
-use crate::inspect::{Command, CommandId, Done, Failure, MADE_KEPT, Made, StartFrom};
-use crate::system::open_regular;
 
 /// Bytes a start file may have, without the records in other files.
 const FILE_BYTES: u64 = 1024 * 1024;

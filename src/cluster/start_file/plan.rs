@@ -4,15 +4,16 @@
 
 use std::collections::BTreeMap;
 
-use super::clients::StartProducer;
-use super::format::{At, StartConsumers, StartFile, StartGroup, StartTopic};
-use crate::cluster::listeners::SETTINGS;
-use crate::formats::FileRecord;
-use crate::ids::{Offset, PartitionIndex};
-use crate::inspect::{
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_formats::FileRecord;
+use klar_inspect::{
     BrokerSnapshot, BrokerState, ClusterSnapshot, Command, ConsumerPlan, ConsumerReads, Failure,
     IsolatedPlan, Isolation, Made, PartitionSnapshot, ProducerSnapshot, TopicSnapshot,
 };
+
+use super::clients::StartProducer;
+use super::format::{At, StartConsumers, StartFile, StartGroup, StartTopic};
+use crate::listeners::SETTINGS;
 
 /// One thing to do.
 #[derive(Debug, Clone, PartialEq)]

@@ -2,19 +2,19 @@
 
 use std::path::{Path, PathBuf};
 
+use klar_base::ids::{PartitionIndex, Time, partition_for_key};
+use klar_formats::{
+    ColumnOptions, FileRecord, PreparedReader, ReadOptions, RecordReader, UNKNOWN_KEY,
+    exact_record, reader_by_name,
+};
+use klar_inspect::{Compression, DateOrder, FileReading};
 use serde::Deserialize;
 use toml::Spanned;
 use toml::de::{DeValue, ValueDeserializer};
 
 use super::format::{MAX_PARTITIONS, RecordsOrigin, Wrong, toml_error};
 use super::values::{OneOrMany, json_of};
-use crate::cluster::transfers::{End, OpenFile, PieceReader, RecordSelection, left_out};
-use crate::formats::{
-    self, ColumnOptions, FileRecord, PreparedReader, ReadOptions, RecordReader, UNKNOWN_KEY,
-    exact_record, reader_by_name,
-};
-use crate::ids::{PartitionIndex, Time, partition_for_key};
-use crate::inspect::{Compression, DateOrder, FileReading};
+use crate::transfers::{End, OpenFile, PieceReader, RecordSelection, left_out};
 
 /// Bytes that the records of one start file may have together.
 pub const RECORDS_BYTES: u64 = 64 * 1024 * 1024;
@@ -60,13 +60,17 @@ impl FileOptions {
         let separator = self
             .separator
             .as_deref()
-            .map(formats::separator)
+            .map(klar_formats::separator)
             .transpose();
         fn many(names: &Option<OneOrMany>) -> &[String] {
             names.as_ref().map_or(&[], OneOrMany::as_slice)
         }
         Ok(ReadOptions {
-            form: self.format.as_deref().map(formats::file_form).transpose()?,
+            form: self
+                .format
+                .as_deref()
+                .map(klar_formats::file_form)
+                .transpose()?,
             reading: FileReading {
                 encoding: self.encoding.clone(),
                 separator: separator.map_err(|why| format!("separator: {why}"))?,
@@ -155,7 +159,7 @@ impl<'a> RecordsLoader<'a> {
             counted = counted.max(at.start);
             let record = json_of(one.get_ref()).and_then(|json| {
                 let record = exact_record(json, line);
-                record.map_err(|wrong| formats::Wrong { line: 0, ..wrong }.to_string())
+                record.map_err(|wrong| klar_formats::Wrong { line: 0, ..wrong }.to_string())
             });
             let record = record.and_then(|record| self.charge(1, 0).map(|()| record));
             records.push(record.map_err(|why| Wrong { at, why })?);
@@ -263,7 +267,7 @@ fn prepare(
     path: &Path,
     file: &OpenFile,
     options: Option<&ReadOptions>,
-) -> Result<PreparedReader, formats::Wrong> {
+) -> Result<PreparedReader, klar_formats::Wrong> {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let Some(options) = options else {
         return reader_by_name(&name, &file.beginning, file.is_whole);

@@ -1,6 +1,6 @@
 //! Collects what an errand did and what failed, for its one outcome.
 
-use crate::inspect::{Done, Failure, Made};
+use klar_inspect::{Done, Failure, Made};
 
 /// Things done that an outcome names; beyond them it counts.
 const NAMED: usize = 8;

@@ -3,19 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use proptest::prelude::*;
-
-use super::clients::{StartProducer, StartTransactions};
-use super::format::{At, StartConsumers, StartFile, StartGroup, StartTopic, parse};
-use super::plan;
-use crate::ids::{BrokerId, Offset, PartitionIndex, ProducerId};
-use crate::inspect::{
+use klar_base::ids::{BrokerId, Offset, PartitionIndex, ProducerId};
+use klar_inspect::{
     Acks, AutoOffsetReset, BrokerSnapshot, BrokerState, ClassicAssignor, ClusterSnapshot, Command,
     CommitWhen, Compression, ConfigValue, ConsumerPlan, ConsumerReads, Isolation, Made, MemberPlan,
     MemberProtocol, PartitionBy, PartitionSnapshot, ProducerPlan, ProducerSettings,
     ProducerSnapshot, ReadFrom, RegistrationSnapshot, ReplicaSnapshot, ReplicaState, StartFrom,
     Subscribed, TopicSnapshot,
 };
+use proptest::prelude::*;
+
+use super::clients::{StartProducer, StartTransactions};
+use super::format::{At, StartConsumers, StartFile, StartGroup, StartTopic, parse};
+use super::plan;
 
 const ORDERS: &str = r#"
 brokers = 3

@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use super::clients::{POLL_RECORDS, SESSION_TIMEOUT_MS, StartProducer, StartTransactions};
-use super::format::{At, StartConsumers, StartFile, StartGroup, StartTopic};
-use crate::ids::Time;
-use crate::inspect::{
+use klar_base::ids::Time;
+use klar_inspect::{
     Acks, AutoOffsetReset, ClassicAssignor, CommitWhen, Compression, ConsumerReads, Isolation,
     MemberPlan, MemberProtocol, PartitionBy, ReadFrom, Subscribed, TRANSACTION_TIMEOUT_MS,
     is_hidden,
 };
+
+use super::clients::{POLL_RECORDS, SESSION_TIMEOUT_MS, StartProducer, StartTransactions};
+use super::format::{At, StartConsumers, StartFile, StartGroup, StartTopic};
 
 /// The text so far. Values that equal their defaults are left out.
 struct Table(String);

@@ -3,15 +3,16 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use klar_base::ids::Offset;
+use klar_client::{Consumer, ConsumerConfig, ConsumerEvent, Fetched, Start};
+use klar_formats::FileRecord;
+use klar_inspect::{ClusterSnapshot, Failure, Place, TopicSnapshot};
+use klar_wire::records::{MAX_DECOMPRESSED_BYTES, Record};
+
 use super::CLIENT_ID;
 use super::plan::is_led;
 use super::records::RECORDS_BYTES;
-use crate::client::{Consumer, ConsumerConfig, ConsumerEvent, Fetched, Start};
-use crate::cluster::way::{Driver, Turn, Way};
-use crate::formats::FileRecord;
-use crate::ids::Offset;
-use crate::inspect::{ClusterSnapshot, Failure, Place, TopicSnapshot};
-use crate::wire::records::{MAX_DECOMPRESSED_BYTES, Record};
+use crate::way::{Driver, Turn, Way};
 
 /// A consumer waits for ever for a partition that has lost its leader, and other errands wait for this one.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -25,11 +26,11 @@ pub type Unloaded = BTreeMap<Place, Vec<(Offset, FileRecord)>>;
 /// Which offsets to read for at most `most` records of a topic: the newest ones, in proportion to the partitions'
 /// lengths.
 pub fn spans(topic: &TopicSnapshot, most: u64) -> Vec<(Place, Span)> {
-    let length = |p: &crate::inspect::PartitionSnapshot| {
+    let length = |p: &klar_inspect::PartitionSnapshot| {
         u64::try_from(p.high_watermark - p.log_start).unwrap_or(0)
     };
     let all: u64 = topic.partitions.iter().map(length).sum();
-    let span = |p: &crate::inspect::PartitionSnapshot| {
+    let span = |p: &klar_inspect::PartitionSnapshot| {
         let share = if all > most {
             u128::from(length(p)) * u128::from(most) / u128::from(all)
         } else {

@@ -4,16 +4,16 @@
 
 use std::io::{self, Write as _};
 
+use klar_formats::RecordWriter;
+use klar_inspect::amounts::counted;
+use klar_inspect::{Done, ExportPlan, Failure, FileFormat, Isolation};
+use klar_system::NewFile;
 use tokio::sync::mpsc;
 
 use super::reading::Source;
 use super::{Cancelled, Meter, cancelled_failure};
-use crate::cluster::link::TransferEnd;
-use crate::cluster::way::Way;
-use crate::formats::RecordWriter;
-use crate::inspect::amounts::counted;
-use crate::inspect::{Done, ExportPlan, Failure, FileFormat, Isolation};
-use crate::system::NewFile;
+use crate::link::TransferEnd;
+use crate::way::Way;
 
 /// Bytes written at a time.
 const WRITE_BYTES: usize = 512 * 1024;

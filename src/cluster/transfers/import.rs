@@ -10,24 +10,23 @@ mod whole;
 use std::io;
 use std::time::{Duration, Instant};
 
+use klar_base::ids::{PartitionIndex, Time};
+use klar_client::{CallError, Producer, ProducerConfig, ProducerRecord};
+use klar_formats::{FileRecord, Wrong, sample};
+use klar_inspect::amounts::{count, counted};
+use klar_inspect::{Acks, Command, Done, Failure, ImportPlan, ProducerSettings};
+use klar_wire::ErrorCode;
 use tokio::sync::mpsc;
 
 pub use self::check::{FileCheck, left_out};
 pub use self::whole::InTransaction;
-
 use self::whole::WholeEnd;
 use super::limits::{MAX_RECORD_BYTES, RecordRefusal, TopicLimits};
 use super::pieces::{End, OpenFile, Piece};
 use super::tally::{Refused, Tally};
 use super::{Cancelled, Meter, cancelled_failure, name_of};
-use crate::client::{CallError, Producer, ProducerConfig, ProducerRecord};
-use crate::cluster::link::{Progress, TransferEnd};
-use crate::cluster::way::{Driver, Way};
-use crate::formats::{FileRecord, Wrong, sample};
-use crate::ids::{PartitionIndex, Time};
-use crate::inspect::amounts::{count, counted};
-use crate::inspect::{Acks, Command, Done, Failure, ImportPlan, ProducerSettings};
-use crate::wire::ErrorCode;
+use crate::link::{Progress, TransferEnd};
+use crate::way::{Driver, Way};
 
 /// A batch this large is sent without waiting, bytes.
 const BATCH_BYTES: usize = 512 * 1024;

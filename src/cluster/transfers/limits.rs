@@ -4,12 +4,12 @@
 
 use std::collections::BTreeMap;
 
-use crate::client::Codec;
-use crate::formats::{FileRecord, Wrong};
-use crate::ids::{PartitionIndex, Time};
-use crate::inspect::amounts::{count, counted};
-use crate::inspect::{ClusterSnapshot, Column, ColumnUse, Compression};
-use crate::wire::records::{BatchBuilder, BatchHeader};
+use klar_base::ids::{PartitionIndex, Time};
+use klar_client::Codec;
+use klar_formats::{FileRecord, Wrong};
+use klar_inspect::amounts::{count, counted};
+use klar_inspect::{ClusterSnapshot, Column, ColumnUse, Compression};
+use klar_wire::records::{BatchBuilder, BatchHeader};
 
 /// The largest record that is sent, before compression. Brokers usually take less.
 pub const MAX_RECORD_BYTES: usize = 16 * 1024 * 1024;
@@ -265,7 +265,8 @@ impl TopicLimits {
             );
             batch.build().map_or(bytes, |batch| batch.len())
         };
-        let bytes = built(self.compression.codec()).max(self.stored_codec.map_or(0, built));
+        let bytes =
+            built(klar_client::codec_of(self.compression)).max(self.stored_codec.map_or(0, built));
         let (limit, config) = self.max_batch;
         if bytes <= limit {
             return Ok(());

@@ -6,8 +6,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 
-use crate::formats::FileRecord;
-use crate::ids::{Offset, PartitionIndex};
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_formats::FileRecord;
 
 /// Records of some partitions that wait for their turn.
 #[derive(Debug, Default)]

@@ -16,22 +16,21 @@ use std::path::Path;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use tokio::sync::{mpsc, oneshot};
-
-pub use self::import::{FileCheck, left_out};
-pub use self::limits::{MAX_RECORD_BYTES, TopicLimits};
-pub use self::pieces::{End, OpenFile, PieceReader, RecordSelection};
-
-use self::export::Sink;
-use self::import::InTransaction;
-use super::concluded::Concluded;
-use super::link::{Progress, Request, TransferEnd, TransferNews};
-use super::way::{Way, set_out};
-use crate::ids::Time;
-use crate::inspect::{
+use klar_base::ids::Time;
+use klar_inspect::{
     Command, CommandId, ExportPlan, Failure, ImportPlan, Isolation, TransferSnapshot,
     TransferState, TransferWay,
 };
+use tokio::sync::{mpsc, oneshot};
+
+use self::export::Sink;
+use self::import::InTransaction;
+pub use self::import::{FileCheck, left_out};
+pub use self::limits::{MAX_RECORD_BYTES, TopicLimits};
+pub use self::pieces::{End, OpenFile, PieceReader, RecordSelection};
+use super::concluded::Concluded;
+use super::link::{Progress, Request, TransferEnd, TransferNews};
+use super::way::{Way, set_out};
 
 /// Transfers that may run at a time.
 const RUNNING: usize = 8;

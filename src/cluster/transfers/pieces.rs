@@ -4,13 +4,13 @@ use std::fs::File;
 use std::io::{self, ErrorKind, Read as _, Seek as _};
 use std::path::Path;
 
+use klar_base::ids::PartitionIndex;
+use klar_formats::{FileRecord, RecordReader, SAMPLE_BYTES, Wrong};
+use klar_inspect::{ImportPlan, PartitionBy, shell_word};
+use klar_system::open_regular;
 use tokio::sync::mpsc;
 
 use super::limits::{RecordRefusal, TopicLimits};
-use crate::formats::{FileRecord, RecordReader, SAMPLE_BYTES, Wrong};
-use crate::ids::PartitionIndex;
-use crate::inspect::{ImportPlan, PartitionBy, shell_word};
-use crate::system::open_regular;
 
 /// Bytes read at a time.
 const READ_BYTES: usize = 256 * 1024;

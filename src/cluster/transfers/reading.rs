@@ -5,17 +5,18 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::merge::Merge;
-use crate::client::{
+use klar_base::ids::{Offset, PartitionIndex, ProducerId, Time};
+use klar_client::{
     CallError, Consumer, ConsumerConfig, ConsumerEvent, Fetched, OffsetQuery, Record, Start,
 };
-use crate::cluster::browse::Filter;
-use crate::cluster::link::Progress;
-use crate::cluster::way::{Driver, Way};
-use crate::formats::FileRecord;
-use crate::ids::{Offset, PartitionIndex, ProducerId, Time};
-use crate::inspect::{BrowseQuery, ExportEnd, ExportPlan, Failure, Isolation};
-use crate::wire::records::batches;
+use klar_formats::FileRecord;
+use klar_inspect::{BrowseQuery, ExportEnd, ExportPlan, Failure, Isolation};
+use klar_wire::records::batches;
+
+use super::merge::Merge;
+use crate::browse::Filter;
+use crate::link::Progress;
+use crate::way::{Driver, Way};
 
 const CLIENT_ID: &str = "klar-export";
 /// Bytes of records that are read ahead, all partitions together, as brokers store them.

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::client::{CallError, Delivery, SendId};
-use crate::ids::PartitionIndex;
+use klar_base::ids::PartitionIndex;
+use klar_client::{CallError, Delivery, SendId};
 
-/// Counts outcomes of records that were handed to a producer. It numbers them from 0, as [`crate::client::SendId`] does.
+/// Counts outcomes of records that were handed to a producer. It numbers them from 0, as [`klar_client::SendId`] does.
 #[derive(Debug, Default)]
 pub struct Tally {
     /// Lines of the records from `settled` on; [`HAS_OUTCOME`] for those that were acknowledged before others.
@@ -103,8 +103,9 @@ impl Tally {
 
 #[cfg(test)]
 mod tests {
+    use klar_base::ids::Offset;
+
     use super::*;
-    use crate::ids::Offset;
 
     fn delivery(partition: i32, records: &[u64], outcome: Result<(), ()>) -> Delivery {
         Delivery {

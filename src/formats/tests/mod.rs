@@ -7,8 +7,9 @@ mod people;
 mod pieces;
 mod round_trip;
 
+use klar_inspect::{Column, ColumnUse, DateOrder, FileFormat, FileReading};
+
 use super::*;
-use crate::inspect::{Column, ColumnUse, DateOrder, FileFormat, FileReading};
 
 fn sampled(name: &str, bytes: impl AsRef<[u8]>) -> Sample {
     let sample = sample(name, bytes.as_ref(), true, &FileReading::default());

@@ -1,9 +1,9 @@
 //! A record that was written and read back is the same, whatever its bytes.
 
+use klar_base::ids::Offset;
 use proptest::prelude::*;
 
 use super::*;
-use crate::ids::Offset;
 
 /// Texts that programs and spreadsheets take for something else.
 const ODD: &[&str] = &[

@@ -1,6 +1,7 @@
+use klar_base::ids::{BrokerEpoch, LeaderEpoch};
+
 use super::*;
-use crate::ids::{BrokerEpoch, LeaderEpoch};
-use crate::inspect::{BrokerSnapshot, RegistrationSnapshot, TopicSnapshot};
+use crate::{BrokerSnapshot, RegistrationSnapshot, TopicSnapshot};
 
 const DEAD: BrokerId = BrokerId(2);
 

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use klar_base::ids::{Offset, PartitionIndex};
+
 use super::words::list;
-use crate::ids::{Offset, PartitionIndex};
-use crate::inspect::amounts::counted;
-use crate::inspect::{ClusterSnapshot, ConsumerSnapshot, Place};
+use crate::amounts::counted;
+use crate::{ClusterSnapshot, ConsumerSnapshot, Place};
 
 /// klar's own clients, from the last picture before the fault on.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

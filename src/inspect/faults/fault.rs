@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
+
 use super::clients::Clients;
 use super::losses::{Lost, Tail, Writers};
 use super::pictures::{is_internal, is_whole, least_in_sync, led_by, missing_votes, writes};
-use crate::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
-use crate::inspect::{BrokerState, ClusterSnapshot, Durability, Event, EventKind, Place};
+use crate::{BrokerState, ClusterSnapshot, Durability, Event, EventKind, Place};
 
 /// Partitions of which a fault keeps what became of them; the others are counted.
 const PLACES_KEPT: usize = 512;

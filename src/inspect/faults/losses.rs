@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex};
-use crate::inspect::amounts::count;
-use crate::inspect::{Acks, ClusterSnapshot, PartitionSnapshot};
+use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex};
+
+use crate::amounts::count;
+use crate::{Acks, ClusterSnapshot, PartitionSnapshot};
 
 /// Offsets of a partition whose records are gone. Other records may have them since.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -15,16 +15,16 @@ mod words;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// The earlier name of [`count`](super::amounts::count).
-pub use super::amounts::count as grouped;
 pub use fault::{Fault, Kind};
+use klar_base::ids::{BrokerId, Time};
 pub use losses::Lost;
 pub use steps::{Leads, Step, Stretch};
 pub use story::{SETTINGS, Story};
 pub use words::{list, took};
 
+/// The earlier name of [`count`](super::amounts::count).
+pub use super::amounts::count as grouped;
 use super::{ClusterSnapshot, Event, EventKind, PULLED};
-use crate::ids::{BrokerId, Time};
 
 /// Faults kept; one more replaces the oldest.
 pub const FAULTS_KEPT: usize = 16;

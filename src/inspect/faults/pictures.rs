@@ -1,7 +1,8 @@
 //! Questions about faults to one picture.
 
-use crate::ids::BrokerId;
-use crate::inspect::{BrokerState, ClusterSnapshot, ConnectionSnapshot, Place, TopicSnapshot};
+use klar_base::ids::BrokerId;
+
+use crate::{BrokerState, ClusterSnapshot, ConnectionSnapshot, Place, TopicSnapshot};
 
 /// A program other than klar that has written over this connection.
 pub fn writes(connection: &ConnectionSnapshot) -> bool {

@@ -2,9 +2,10 @@
 
 use std::fmt::Write as _;
 
+use klar_base::ids::Time;
+
 use super::fault::{Fault, Kind};
-use crate::ids::Time;
-use crate::inspect::Place;
+use crate::Place;
 
 /// Steps so close together are one, microseconds.
 const AT_ONCE_US: u64 = 20_000;

@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
+use klar_base::ids::{BrokerId, Time};
+
 use super::fault::{Fault, Fell, Kind, Missed, Thin};
 use super::losses::{Lost, Writers};
 use super::steps::{Step, Stretch};
 use super::words::{brokers, brokers_first, list, took};
-use crate::ids::{BrokerId, Time};
-use crate::inspect::amounts::counted;
-use crate::inspect::{Durability, Place, one_line};
+use crate::amounts::counted;
+use crate::{Durability, Place, one_line};
 
 const SESSION: &str = "broker.session.timeout.ms";
 const UNCLEAN: &str = "unclean.leader.election.enable";

@@ -1,8 +1,9 @@
 //! Each kind of fault as the sentences it leaves.
 
+use klar_base::ids::{BrokerEpoch, LeaderEpoch, Offset, PartitionIndex, ProducerId};
+
 use super::*;
-use crate::ids::{BrokerEpoch, LeaderEpoch, Offset, PartitionIndex, ProducerId};
-use crate::inspect::{
+use crate::{
     Acks, BrokerSnapshot, BrokerState, ConfigValue, Durability, PartitionSnapshot, ProducerPlan,
     ProducerSettings, ProducerSnapshot, QuorumReplica, QuorumSnapshot, ReplicaSnapshot,
     ReplicaState, TopicSnapshot,

@@ -1,6 +1,6 @@
 //! Numbers, times and lists as the sentences about faults have them.
 
-use crate::ids::BrokerId;
+use klar_base::ids::BrokerId;
 
 /// `broker 2`, `brokers 1 and 3`.
 pub fn brokers(ids: &[BrokerId]) -> String {

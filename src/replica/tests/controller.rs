@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
+use klar_wire::ErrorCode;
+
 use super::super::{Outcome, Proposal, Registration};
-use crate::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
-use crate::wire::ErrorCode;
 
 /// The partition and the brokers after one more record.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use klar_base::ids::{BrokerId, LeaderEpoch, Offset};
+
 use super::controller::Image;
 use super::world::{Node, Record, Role};
-use crate::ids::{BrokerId, LeaderEpoch, Offset};
 
 /// Everything ever known to be committed and acked.
 #[derive(Debug, Default)]

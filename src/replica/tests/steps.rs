@@ -1,11 +1,12 @@
 //! Single steps of a leader and a follower, by hand.
 
-use super::super::*;
-use crate::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Time};
-use crate::storage::Epochs;
-use crate::wire::ErrorCode;
-use crate::wire::records::BatchBuilder;
 use bytes::Bytes;
+use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Time};
+use klar_storage::Epochs;
+use klar_wire::ErrorCode;
+use klar_wire::records::BatchBuilder;
+
+use super::super::*;
 
 const ME: BrokerId = BrokerId(1);
 const ALL: [BrokerId; 3] = [BrokerId(1), BrokerId(2), BrokerId(3)];

@@ -3,16 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Time};
+use klar_storage::Epochs;
+use klar_wire::ErrorCode;
+use klar_wire::records::{BatchBuilder, batches};
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 
 use super::super::*;
 use super::controller::{Controller, Image};
 use super::oracle::Oracle;
-use crate::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Time};
-use crate::storage::Epochs;
-use crate::wire::ErrorCode;
-use crate::wire::records::{BatchBuilder, batches};
 
 /// Milliseconds with faults, and those without at the end.
 const FAULTS_MS: i64 = 1_500;

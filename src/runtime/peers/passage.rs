@@ -10,15 +10,15 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use klar_base::ids::BrokerId;
+use klar_base::links::{End, Fate, Links};
+use klar_broker::effect::PeerLane;
+use klar_inspect::HeldMessage;
+use klar_wire::ApiKey;
 use tokio::sync::watch;
 
 use super::Neighbours;
-use crate::broker::effect::PeerLane;
-use crate::ids::BrokerId;
-use crate::inspect::HeldMessage;
-use crate::links::{End, Fate, Links};
-use crate::runtime::{Clock, Report, Reports};
-use crate::wire::ApiKey;
+use crate::{Clock, Report, Reports};
 
 /// What holds messages between brokers back besides their wires.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -3,6 +3,13 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
+use klar_base::links::{End, Wire};
+use klar_broker::{BrokerConfig, Listener};
+use klar_inspect::{Durability, HeldMessage};
+use klar_storage::MemoryFiles;
+use klar_wire::messages::api_versions::ApiVersionsRequest;
+use klar_wire::request::RequestHeader;
+use klar_wire::{ApiKey, Writer};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 use tokio::runtime::{Builder, LocalOptions};
@@ -10,14 +17,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::*;
-use crate::broker::{BrokerConfig, Listener};
-use crate::inspect::{Durability, HeldMessage};
-use crate::links::{End, Wire};
-use crate::runtime::{BrokerStart, BrokerThread, Course, Ended, Medium, Port, Report, Told};
-use crate::storage::MemoryFiles;
-use crate::wire::messages::api_versions::ApiVersionsRequest;
-use crate::wire::request::RequestHeader;
-use crate::wire::{ApiKey, Writer};
+use crate::{BrokerStart, BrokerThread, Course, Ended, Medium, Port, Report, Told};
 
 const PEER: BrokerId = BrokerId(2);
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -338,7 +338,7 @@ fn real_broker() -> (BrokerThread, mpsc::Receiver<Told>, Port) {
         run: 7,
         neighbours: watch::channel(Arc::default()).1,
         courses: watch::channel(Course::real()).1,
-        stalls: crate::runtime::StallBoard::new(1),
+        stalls: crate::StallBoard::new(1),
         listeners,
         medium: Medium::Memory(MemoryFiles::default()),
         seed: 1,

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread;
 
+use klar_inspect::ClusterSnapshot;
+
 use super::Moment;
-use crate::inspect::ClusterSnapshot;
 
 /// Topics from which on a picture is worth a thread.
 const MANY_TOPICS: usize = 500;

@@ -14,14 +14,14 @@ use std::io::{self, BufRead, BufReader, Read as _, Write};
 use std::path::Path;
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
-
-use super::{KEPT_BYTES, Moment, Recording, Settings, weight};
-use crate::ids::Time;
-use crate::inspect::{
+use klar_base::ids::Time;
+use klar_inspect::{
     BrokerFiles, ClusterSnapshot, Event, GroupSnapshot, Lane, RecordAnswer, SegmentDetail,
     TopicSnapshot, one_line,
 };
+use serde::{Deserialize, Serialize};
+
+use super::{KEPT_BYTES, Moment, Recording, Settings, weight};
 
 /// What a recording begins with.
 const MAGIC: &[u8; 8] = b"klar rec";

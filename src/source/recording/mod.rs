@@ -11,10 +11,11 @@ mod weight;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use klar_base::ids::Time;
+use klar_inspect::{ClusterSnapshot, EVENTS_KEPT, Event, EventGroup, Severity};
+
 pub use self::file::RecordingError;
 pub use self::recorder::{KEPT_BYTES, KEPT_US, Recorder};
-use crate::ids::Time;
-use crate::inspect::{ClusterSnapshot, EVENTS_KEPT, Event, EventGroup, Severity};
 
 /// Names, values and whether they are the default: one broker's settings.
 type Settings = Vec<(String, String, bool)>;

@@ -3,10 +3,11 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use klar_base::ids::Time;
+use klar_inspect::{ClusterSnapshot, Event, EventGroup};
+
 use super::Recording;
 use super::discard::{Discard, Old};
-use crate::ids::Time;
-use crate::inspect::{ClusterSnapshot, Event, EventGroup};
 
 /// How long pictures are kept, microseconds of the user's time.
 pub const KEPT_US: u64 = 5 * 60 * 1_000_000;

@@ -1,8 +1,9 @@
 //! Which made-up pictures are kept, and that each comes back unchanged.
 
+use klar_base::ids::{BrokerId, PartitionIndex, TopicId};
+use klar_inspect::{BrokerSnapshot, EventKind, PartitionSnapshot, TopicSnapshot};
+
 use super::*;
-use crate::ids::{BrokerId, PartitionIndex, TopicId};
-use crate::inspect::{BrokerSnapshot, EventKind, PartitionSnapshot, TopicSnapshot};
 
 /// More lanes than a picture may have.
 const LANES_TOO_MANY: usize = 5_000;

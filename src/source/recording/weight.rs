@@ -7,10 +7,9 @@ use std::collections::BTreeSet;
 use std::fmt::Error;
 use std::sync::Arc;
 
+use klar_inspect::{ClusterSnapshot, ConfigValue, TopicSnapshot};
 use serde::Serialize;
 use serde::ser::{self, Serializer};
-
-use crate::inspect::{ClusterSnapshot, ConfigValue, TopicSnapshot};
 
 /// What the allocator adds to a piece of memory.
 const ALLOCATED: usize = 16;
@@ -336,9 +335,10 @@ impl ser::SerializeMap for &mut Walked {
 
 #[cfg(test)]
 mod tests {
+    use klar_base::ids::{Offset, PartitionIndex};
+    use klar_inspect::{Cell, CellKind, Lane};
+
     use super::*;
-    use crate::ids::{Offset, PartitionIndex};
-    use crate::inspect::{Cell, CellKind, Lane};
 
     #[test]
     fn records_take_about_what_they_take_in_memory() {

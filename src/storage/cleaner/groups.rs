@@ -2,8 +2,9 @@
 
 use std::ops::Range;
 
-use crate::ids::Offset;
-use crate::storage::offset_index::HeaderTimes;
+use klar_base::ids::Offset;
+
+use crate::offset_index::HeaderTimes;
 
 /// A sealed segment that a run reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

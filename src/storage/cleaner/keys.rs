@@ -3,9 +3,8 @@
 //! Keys are compared by an unpredictable 128-bit hash: a collision would cost one of the two keys its value. An entry takes
 //! 24 bytes, however long the key is.
 
+use klar_base::ids::Offset;
 use siphasher::sip128::SipHasher13;
-
-use crate::ids::Offset;
 
 /// Bytes of a place: the key's hash, and one more than its offset; 0 is a free place.
 const PLACE_BYTES: u64 = 24;

@@ -7,13 +7,14 @@
 use std::io;
 use std::path::Path;
 
-use crate::ids::Offset;
-use crate::storage::beside::read_file;
-use crate::storage::disk::{Disk, Entry};
-use crate::storage::error::StorageError;
-use crate::storage::format::{self, Fields, FormatError};
-use crate::storage::retention::{offset_of, remove_segment};
-use crate::storage::segment::{LOG, file, known_version};
+use klar_base::ids::Offset;
+
+use crate::beside::read_file;
+use crate::disk::{Disk, Entry};
+use crate::error::StorageError;
+use crate::format::{self, Fields, FormatError};
+use crate::retention::{offset_of, remove_segment};
+use crate::segment::{LOG, file, known_version};
 
 /// File name ending of the description.
 pub const MERGED: &str = "merged";

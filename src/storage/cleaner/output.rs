@@ -3,11 +3,12 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::ids::{LeaderEpoch, Offset, Time};
-use crate::storage::aborted::{AbortedList, AbortedTransaction};
-use crate::storage::disk::Disk;
-use crate::storage::segment::Segment;
-use crate::wire::records::{BatchHeader, filler};
+use klar_base::ids::{LeaderEpoch, Offset, Time};
+use klar_wire::records::{BatchHeader, filler};
+
+use crate::aborted::{AbortedList, AbortedTransaction};
+use crate::disk::Disk;
+use crate::segment::Segment;
 
 /// A segment that grows in a directory of its own.
 #[derive(Debug)]

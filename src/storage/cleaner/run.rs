@@ -8,21 +8,22 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::path::PathBuf;
 
+use klar_base::ids::{Offset, Time};
+use klar_base::plants::{Plant, planted};
+use klar_wire::records::{
+    BatchHeader, BatchView, Horizon, MAX_DECOMPRESSED_BYTES, RecordSummary, emptied, filtered,
+};
+
 use super::groups::{Source, groups};
 use super::keys::KeyMap;
 use super::merged::{MERGED, Merged};
 use super::output::Output;
 use super::transactions::{LastBatches, Transactions};
-use crate::ids::{Offset, Time};
-use crate::plants::{Plant, planted};
-use crate::storage::aborted::AbortedTransaction;
-use crate::storage::disk::{Disk, Synced, write_new};
-use crate::storage::offset_index::HeaderTimes;
-use crate::storage::scan::Window;
-use crate::storage::segment::{LOG, Segment, file};
-use crate::wire::records::{
-    BatchHeader, BatchView, Horizon, MAX_DECOMPRESSED_BYTES, RecordSummary, emptied, filtered,
-};
+use crate::aborted::AbortedTransaction;
+use crate::disk::{Disk, Synced, write_new};
+use crate::offset_index::HeaderTimes;
+use crate::scan::Window;
+use crate::segment::{LOG, Segment, file};
 
 /// Bytes of a segment that are read and written without a look at anything else.
 const PIECE_BYTES: u64 = 1024 * 1024;

@@ -6,26 +6,27 @@
 use std::ops::Range;
 use std::path::Path;
 
+use klar_base::ids::{Offset, Time};
+
 use super::groups::Source;
 use super::keys::KeyMap;
 use super::merged::MERGED;
 use super::run::{Cleaning, Order, Ready};
 use super::transactions::LastBatches;
-use crate::ids::{Offset, Time};
-use crate::storage::beside::read_file;
-use crate::storage::disk::{Disk, Entry, Synced, UNFINISHED, replace};
-use crate::storage::error::StorageError;
-use crate::storage::format::{self, Fields};
-use crate::storage::log::Log;
-use crate::storage::retention::{remove_indexes, remove_segment};
-use crate::storage::segment::{ABORTED, FILES, LOG, Segment, file, known_version};
+use crate::beside::read_file;
+use crate::disk::{Disk, Entry, Synced, UNFINISHED, replace};
+use crate::error::StorageError;
+use crate::format::{self, Fields};
+use crate::log::Log;
+use crate::retention::{remove_indexes, remove_segment};
+use crate::segment::{ABORTED, FILES, LOG, Segment, file, known_version};
 
 /// Where the dirty part begins, by the name of Apache Kafka's file.
 pub const CLEANED_FILE: &str = "cleaner-offset-checkpoint";
 
 /// What a log knows of its cleaning.
 #[derive(Debug, Default)]
-pub(in crate::storage) struct Cleaned {
+pub(crate) struct Cleaned {
     /// Below it each key is there once.
     first_dirty: Offset,
     /// The run under way, as long as the log is what it was when the run began.
@@ -281,10 +282,7 @@ impl Log {
     }
 
     /// Removes the files of segments that are part of a merged one by now.
-    pub(in crate::storage) fn finish_merge(
-        &mut self,
-        disk: &mut dyn Disk,
-    ) -> Result<(), StorageError> {
+    pub(crate) fn finish_merge(&mut self, disk: &mut dyn Disk) -> Result<(), StorageError> {
         let Some((merged, superseded)) = &mut self.cleaned.leftover else {
             return Ok(());
         };
@@ -303,7 +301,7 @@ impl Log {
     }
 
     /// Finds out where the dirty part begins, when the log is opened.
-    pub(in crate::storage) fn read_cleaned(
+    pub(crate) fn read_cleaned(
         &mut self,
         disk: &mut dyn Disk,
         entries: &[Entry],
@@ -323,7 +321,7 @@ impl Log {
     }
 
     /// The log ends at `end` now: what is written after that is dirty, also after a restart.
-    pub(in crate::storage) fn cut_cleaned(
+    pub(crate) fn cut_cleaned(
         &mut self,
         disk: &mut dyn Disk,
         end: Offset,

@@ -5,10 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use crate::ids::{Offset, ProducerEpoch, ProducerId};
-use crate::storage::aborted::AbortedTransaction;
-use crate::storage::producers::Producers;
-use crate::wire::records::{BatchHeader, BatchView, ControlType};
+use klar_base::ids::{Offset, ProducerEpoch, ProducerId};
+use klar_wire::records::{BatchHeader, BatchView, ControlType};
+
+use crate::aborted::AbortedTransaction;
+use crate::producers::Producers;
 
 /// Bytes a marker may unpack to.
 const MARKER_BYTES: usize = 64 * 1024;
@@ -126,14 +127,15 @@ impl LastBatches {
 
 #[cfg(test)]
 mod tests {
+    use klar_wire::records::{BatchBuilder, emptied};
+
     use super::*;
-    use crate::wire::records::{BatchBuilder, emptied};
 
     const P: ProducerId = ProducerId(7);
 
     fn data(offset: i64) -> BatchHeader {
         let mut builder = BatchBuilder::new()
-            .base(Offset(offset), crate::ids::LeaderEpoch(0))
+            .base(Offset(offset), klar_base::ids::LeaderEpoch(0))
             .producer(P, ProducerEpoch(0), 0);
         builder.push(1, Some(b"k"), Some(b"v"), &[]);
         let mut header = BatchHeader::parse(&builder.build().unwrap()).unwrap();
@@ -143,7 +145,7 @@ mod tests {
 
     fn marker(offset: i64, control: ControlType) -> Vec<u8> {
         let mut builder = BatchBuilder::new()
-            .base(Offset(offset), crate::ids::LeaderEpoch(0))
+            .base(Offset(offset), klar_base::ids::LeaderEpoch(0))
             .producer(P, ProducerEpoch(0), -1);
         builder.push(1, Some(&control.key()), Some(b"\0\0\0\0\0\0"), &[]);
         builder.build().unwrap()

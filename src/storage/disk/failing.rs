@@ -10,9 +10,9 @@ use std::path::Path;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use klar_base::ids::Time;
 
 use super::{Disk, Entry, Room};
-use crate::ids::Time;
 
 /// Kinds of operation a fault can be about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

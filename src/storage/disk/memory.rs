@@ -12,11 +12,11 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use bytes::{Bytes, BytesMut};
+use klar_base::ids::Time;
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 
 use super::{Disk, Entry};
-use crate::ids::Time;
 
 /// Bytes a medium writes at once: a power loss keeps or loses each as a whole.
 const SECTOR: usize = 512;

@@ -17,10 +17,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-
-use crate::ids::Time;
-
 pub use failing::{FailingDisk, Fault, FaultPlan, Operation};
+use klar_base::ids::Time;
 pub use memory::{MemoryDisk, MemoryFiles};
 pub use real::RealDisk;
 pub use together::sync_paths;

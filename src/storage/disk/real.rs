@@ -12,12 +12,12 @@ use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
+use klar_base::ids::Time;
+use klar_system::{exact, patiently};
 use memmap2::Mmap;
 
 use super::buffers::Buffers;
 use super::{Disk, Entry, Room, sync_paths};
-use crate::ids::Time;
-use crate::system::{self, exact, patiently};
 
 /// Files kept open at most, and at least whatever the process's limit.
 const OPEN_FILES: RangeInclusive<usize> = 8..=256;
@@ -97,9 +97,9 @@ impl<T> Recent<T> {
 impl Default for RealDisk {
     fn default() -> Self {
         RealDisk {
-            open_files: RealDisk::open_files(system::open_files()),
+            open_files: RealDisk::open_files(klar_system::open_files()),
             files: Recent::default(),
-            maps_files: system::MAPS_FILES,
+            maps_files: klar_system::MAPS_FILES,
             maps: Recent::default(),
             buffers: Buffers::default(),
         }
@@ -191,7 +191,7 @@ impl Disk for RealDisk {
         if !self.maps_files {
             self.maps.forget(path);
         }
-        system::write_all_at(self.file(path, true)?, bytes, at)
+        klar_system::write_all_at(self.file(path, true)?, bytes, at)
     }
 
     fn read_at(&mut self, path: &Path, at: u64, len: usize) -> io::Result<Bytes> {
@@ -199,7 +199,7 @@ impl Disk for RealDisk {
         let file = self.file(path, false)?;
         let mut filled = 0;
         while filled < len {
-            match system::read_at(file, &mut buffer.room()[filled..len], at + filled as u64) {
+            match klar_system::read_at(file, &mut buffer.room()[filled..len], at + filled as u64) {
                 Ok(0) => break,
                 Ok(read) => filled += read,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
@@ -241,7 +241,7 @@ impl Disk for RealDisk {
     fn sync(&mut self, path: &Path) -> io::Result<()> {
         match self.files.get(path) {
             Some(file) => file.sync_data(),
-            None => system::sync_path(path),
+            None => klar_system::sync_path(path),
         }
     }
 
@@ -289,7 +289,7 @@ impl Disk for RealDisk {
     }
 
     fn room(&mut self, path: &Path) -> io::Result<Option<Room>> {
-        let volume = system::volume(path)?;
+        let volume = klar_system::volume(path)?;
         Ok(Some(Room {
             total_bytes: volume.total,
             usable_bytes: volume.usable,
@@ -377,7 +377,7 @@ mod tests {
         for maps_files in [true, false] {
             let dir = tempfile::tempdir().unwrap();
             let mut disk = RealDisk {
-                maps_files: maps_files && system::MAPS_FILES,
+                maps_files: maps_files && klar_system::MAPS_FILES,
                 ..RealDisk::new()
             };
             let path = dir.path().join("00.index");

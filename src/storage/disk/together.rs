@@ -7,8 +7,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::thread::Builder;
 
-use crate::system;
-
 /// Syncs under way at once.
 const ROWS: usize = 4;
 /// Stack of a thread that syncs, bytes.
@@ -45,7 +43,7 @@ pub fn sync_paths(paths: &[PathBuf], wanted: impl Fn() -> bool + Sync) -> Vec<io
 }
 
 fn sync_path(path: &Path) -> io::Result<()> {
-    match system::sync_path(path) {
+    match klar_system::sync_path(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         synced => synced,
     }

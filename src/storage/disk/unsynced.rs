@@ -12,10 +12,10 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use bytes::Bytes;
+use klar_base::ids::Time;
+use klar_system::exact;
 
 use super::{Disk, Entry, RealDisk, Room};
-use crate::ids::Time;
-use crate::system::exact;
 
 /// Where the files of one broker stop being synced. It outlives the broker: a program's death syncs nothing.
 #[derive(Debug, Default)]

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use klar_base::ids::{LeaderEpoch, Offset, Time};
+use klar_wire::records::{BatchBuilder, Codec, with_latest_timestamp};
 
 use super::support::*;
-use crate::ids::{LeaderEpoch, Offset, Time};
-use crate::storage::offset_index::{self, HeaderTimes};
-use crate::storage::{Disk, Log, LogConfig, LookBudget, MemoryDisk, Opening, RealDisk};
-use crate::wire::records::{BatchBuilder, Codec, with_latest_timestamp};
+use crate::offset_index::{self, HeaderTimes};
+use crate::{Disk, Log, LogConfig, LookBudget, MemoryDisk, Opening, RealDisk};
 
 /// When the logs here are looked at, milliseconds.
 const LOOK_MS: i64 = 100_000;

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
+use klar_base::ids::{LeaderEpoch, Offset, Time};
+use klar_wire::records::{BatchHeader, BatchView, batches};
+
 use super::support::*;
-use crate::ids::{LeaderEpoch, Offset, Time};
-use crate::storage::{
+use crate::{
     AppendError, Disk, Log, LogConfig, LookBudget, MemoryDisk, Note, Opening, ReadError, RealDisk,
     TimestampType,
 };
-use crate::wire::records::{BatchHeader, BatchView, batches};
 
 #[test]
 fn what_was_appended_is_read_back_from_memory_and_from_files() {
@@ -126,7 +127,7 @@ fn real_files_hold_what_memory_holds() {
     );
     assert_eq!(read_all(&mut disk, &mut log, Offset(0)), stored[..3]);
     drop(log);
-    crate::storage::delete_dir(&mut disk, &dir, "gone").unwrap();
+    crate::delete_dir(&mut disk, &dir, "gone").unwrap();
     assert!(!dir.exists());
 }
 

@@ -4,17 +4,17 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Time};
+use klar_wire::records::{
+    BatchBuilder, BatchHeader, BatchView, Codec, EndMarker, GapMarker, Horizon, OwnedRecord,
+    batches, filler, filtered,
+};
 use proptest::prelude::*;
 
 use super::support::*;
-use crate::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Time};
-use crate::storage::{
+use crate::{
     CleaningRules, CleaningTally, Compaction, ConsumerRead, Disk, FailingDisk, FaultPlan, Log,
     LogConfig, LookBudget, Marker, MemoryDisk, Opening,
-};
-use crate::wire::records::{
-    BatchBuilder, BatchHeader, BatchView, Codec, EndMarker, GapMarker, Horizon, OwnedRecord,
-    batches, filler, filtered,
 };
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
@@ -586,7 +586,7 @@ fn a_log_that_changes_takes_nothing_more_of_a_run() {
 #[test]
 fn a_reader_keeps_what_it_holds_of_a_file_that_was_replaced() {
     let home = tempfile::tempdir().unwrap();
-    let mut disk = crate::storage::RealDisk::new();
+    let mut disk = crate::RealDisk::new();
     let opening = unclean(0);
     let path = home.path().join("t-0");
     let (mut log, _) = Log::open(&mut disk, &path, config().into(), NOW, opening).unwrap();
@@ -697,7 +697,7 @@ fn a_power_loss_at_any_moment_loses_nothing_either() {
 
 #[test]
 fn a_disk_that_refuses_costs_the_run_and_no_record() {
-    use crate::storage::{Fault, Operation};
+    use crate::{Fault, Operation};
     let (base, before) = before_the_crash(MemoryDisk::new());
     for operation in [
         Operation::Write,

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use bytes::Bytes;
+use klar_base::ids::{BrokerId, LeaderEpoch, Offset, Time};
+use klar_wire::records::BatchHeader;
 
 use super::support::*;
-use crate::ids::{BrokerId, LeaderEpoch, Offset, Time};
-use crate::storage::{
+use crate::{
     AppendError, BrokerDir, Disk, FailingDisk, FaultPlan, Log, LogConfig, MemoryDisk, StorageError,
 };
-use crate::wire::records::BatchHeader;
 
 const ROOT: &str = "/klar";
 const NAME: &str = "t-0";
@@ -81,7 +81,7 @@ fn append(disk: &mut dyn Disk, log: &mut Log, told: &mut Told, n: i32) -> Result
     let sequence = base.0 as i32;
     let batch = produced(2, 77, 0, sequence);
     let mut stored = batch.to_vec();
-    crate::wire::records::set_base(&mut stored, base, epoch);
+    klar_wire::records::set_base(&mut stored, base, epoch);
     told.under_way = Some(stored.into());
     log.append(disk, Time(NOW.0 + i64::from(n)), batch, epoch)?;
     let stored = told.under_way.take().expect("set above");

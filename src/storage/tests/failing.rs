@@ -2,9 +2,10 @@
 
 use std::io::ErrorKind;
 
+use klar_base::ids::{LeaderEpoch, Offset};
+
 use super::support::*;
-use crate::ids::{LeaderEpoch, Offset};
-use crate::storage::{
+use crate::{
     AppendError, FailingDisk, Fault, FaultPlan, Log, LogConfig, MemoryDisk, Note, Operation,
     StorageError,
 };

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use klar_base::ids::{BrokerId, Offset};
+
 use super::support::*;
-use crate::ids::{BrokerId, Offset};
-use crate::storage::{
+use crate::{
     BrokerDir, DirLock, Disk, Identity, Log, LogState, MemoryDisk, Opening, StorageError, dump,
 };
 
@@ -132,7 +133,7 @@ fn a_directory_is_one_programs_and_keeps_its_cluster_id() {
     drop(lock);
     DirLock::take(temp.path()).unwrap();
 
-    let mut disk = crate::storage::RealDisk::new();
+    let mut disk = crate::RealDisk::new();
     for _ in 0..2 {
         let identity =
             Identity::load_or_create(&mut disk, temp.path(), || "first".to_owned()).unwrap();
@@ -150,7 +151,7 @@ fn a_directory_is_one_programs_and_keeps_its_cluster_id() {
 #[test]
 fn everything_klar_writes_can_be_dumped() {
     let temp = tempfile::tempdir().unwrap();
-    let mut disk = crate::storage::RealDisk::new();
+    let mut disk = crate::RealDisk::new();
     Identity::load_or_create(&mut disk, temp.path(), || "the-id".to_owned()).unwrap();
     let (mut home, _) = BrokerDir::open(&mut disk, temp.path(), BrokerId(1)).unwrap();
     let config = std::sync::Arc::new(cold());

@@ -2,11 +2,10 @@
 
 use std::io::ErrorKind;
 
+use klar_base::ids::{Offset, Time};
+
 use super::support::*;
-use crate::ids::{Offset, Time};
-use crate::storage::{
-    Disk, FailingDisk, Fault, FaultPlan, LogConfig, MemoryDisk, Note, Opening, Operation,
-};
+use crate::{Disk, FailingDisk, Fault, FaultPlan, LogConfig, MemoryDisk, Note, Opening, Operation};
 
 fn on(memory: &MemoryDisk) -> (FailingDisk, FaultPlan) {
     let plan = FaultPlan::default();

@@ -8,10 +8,10 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
+use klar_base::ids::{BrokerId, Offset};
 
 use super::support::*;
-use crate::ids::{BrokerId, Offset};
-use crate::storage::{BrokerDir, Log, LogConfig, RealDisk, TailBudget};
+use crate::{BrokerDir, Log, LogConfig, RealDisk, TailBudget};
 
 const TOTAL_BYTES: usize = 1024 * 1024 * 1024;
 
@@ -32,7 +32,7 @@ fn raw_writes(dir: &Path, piece: &[u8]) -> f64 {
     let file = File::create(&path).unwrap();
     let started = busy_s();
     for n in 0..TOTAL_BYTES / piece.len() {
-        crate::system::write_all_at(&file, piece, (n * piece.len()) as u64).unwrap();
+        klar_system::write_all_at(&file, piece, (n * piece.len()) as u64).unwrap();
     }
     let rate = mb_per_s(TOTAL_BYTES, started);
     std::fs::remove_file(path).unwrap();
@@ -66,7 +66,7 @@ fn read_everything(disk: &mut RealDisk, log: &mut Log, sink: &mut [u8]) -> f64 {
         for piece in log.read(disk, at, end, sink.len(), true).unwrap() {
             sink[..piece.len()].copy_from_slice(&piece);
             total += piece.len();
-            for batch in crate::wire::records::batches(&piece).flatten() {
+            for batch in klar_wire::records::batches(&piece).flatten() {
                 at = batch.header().next_offset();
             }
         }
@@ -106,7 +106,7 @@ fn append_and_read_against_raw_calls() {
         println!("read back and copy once: {read:.0} MB/s, {ratio:.2} of memcpy");
         let state = log.close_clean(&mut disk).unwrap();
         drop(log);
-        let opening = crate::storage::Opening::Clean(Box::new(state));
+        let opening = crate::Opening::Clean(Box::new(state));
         let config = Arc::new(large());
         let (mut log, _) = Log::open(&mut disk, &dir, config, NOW, opening).unwrap();
         let read = read_everything(&mut disk, &mut log, &mut sink);
@@ -114,7 +114,7 @@ fn append_and_read_against_raw_calls() {
         println!("first read after a restart, CRC checked: {read:.0} MB/s, {ratio:.2} of memcpy");
         let dir = log.dir().to_owned();
         drop(log);
-        crate::storage::delete_dir(&mut disk, &dir, "gone").unwrap();
+        crate::delete_dir(&mut disk, &dir, "gone").unwrap();
     }
 }
 
@@ -176,7 +176,7 @@ fn ten_thousand_partitions() {
 
 #[test]
 fn an_idle_log_is_small() {
-    let mut disk = crate::storage::MemoryDisk::new();
+    let mut disk = crate::MemoryDisk::new();
     let log = fresh(&mut disk, LogConfig::default());
     let fixed = size_of::<Log>() + size_of_val(&*log.segments);
     assert!(fixed < 1024, "{fixed} bytes");

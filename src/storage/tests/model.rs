@@ -5,12 +5,12 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use klar_base::ids::{BrokerId, LeaderEpoch, Offset, Time};
+use klar_wire::records::BatchHeader;
 use proptest::prelude::*;
 
 use super::support::*;
-use crate::ids::{BrokerId, LeaderEpoch, Offset, Time};
-use crate::storage::{BrokerDir, Log, LogConfig, MemoryDisk, TailBudget};
-use crate::wire::records::BatchHeader;
+use crate::{BrokerDir, Log, LogConfig, MemoryDisk, TailBudget};
 
 #[derive(Debug, Clone)]
 enum Step {
@@ -133,7 +133,7 @@ impl Pair {
             .append(&mut self.disk, NOW, sent.clone(), self.epoch)
             .unwrap();
         let mut stored = sent.to_vec();
-        crate::wire::records::set_base(&mut stored, self.model.end, self.epoch);
+        klar_wire::records::set_base(&mut stored, self.model.end, self.epoch);
         assert_eq!(appended.base, self.model.end);
         for n in 0..records as i64 {
             self.model.timestamps.insert(appended.base.0 + n, ms + n);

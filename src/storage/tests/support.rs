@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Time};
+use klar_wire::records::{BatchBuilder, batches};
 
-use crate::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Time};
-use crate::storage::{Disk, Log, LogConfig, MemoryDisk, Opening, Recovered};
-use crate::wire::records::{BatchBuilder, batches};
+use crate::{Disk, Log, LogConfig, MemoryDisk, Opening, Recovered};
 
 pub const EPOCH: LeaderEpoch = LeaderEpoch(3);
 pub const NOW: Time = Time(1_000_000_000);
@@ -86,7 +86,7 @@ pub fn read_all(disk: &mut dyn Disk, log: &mut Log, from: Offset) -> Vec<Bytes> 
                     }
                 }
             }
-            Err(crate::storage::ReadError::Corrupt { below, from, .. }) => {
+            Err(crate::ReadError::Corrupt { below, from, .. }) => {
                 assert!(from <= at && at < below);
                 at = below;
             }

@@ -1,11 +1,11 @@
 //! Offsets by time where headers overstate the max timestamp, and where the latest records are deleted or not readable yet.
 
 use bytes::Bytes;
+use klar_base::ids::Offset;
+use klar_wire::records::{BatchBuilder, Codec};
 
 use super::support::*;
-use crate::ids::Offset;
-use crate::storage::{Log, LogConfig, LookBudget, MemoryDisk};
-use crate::wire::records::{BatchBuilder, Codec};
+use crate::{Log, LogConfig, LookBudget, MemoryDisk};
 
 const LATE: i64 = 1 << 40;
 

@@ -2,15 +2,15 @@
 //! files.
 
 use bytes::Bytes;
+use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Time};
+use klar_wire::records::{BatchBuilder, EndMarker, set_base};
 use proptest::prelude::*;
 
 use super::support::*;
-use crate::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Time};
-use crate::storage::{
+use crate::{
     AppendError, Disk, FirstSequence, Log, LogConfig, Marker, MemoryDisk, OpenTransaction, Opening,
     RealDisk, dump,
 };
-use crate::wire::records::{BatchBuilder, EndMarker, set_base};
 
 fn transactional(producer: i64, epoch: i16, sequence: i32, records: usize) -> Bytes {
     let producer = (ProducerId(producer), ProducerEpoch(epoch));

@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::Subject;
-use crate::ids::{BrokerEpoch, BrokerId, Time};
-use crate::inspect::{
+use klar_base::ids::{BrokerEpoch, BrokerId, Time};
+use klar_inspect::{
     BrokerSnapshot, BrokerState, EventKind, RegistrationSnapshot, ReplicaState, one_line,
 };
-use crate::survey::findings::{Broker, Findings, update};
-use crate::wire::messages::metadata::MetadataResponseBroker;
+use klar_wire::messages::metadata::MetadataResponseBroker;
+
+use super::Subject;
+use crate::findings::{Broker, Findings, update};
 
 /// Brokers that a picture holds.
 pub const MAX_BROKERS: usize = 1_000;

@@ -2,19 +2,20 @@
 
 use std::sync::Arc;
 
-use super::topics::replication_factor;
-use super::{Asking, Read, Reading, Written, broker_ids, offset};
-use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex};
-use crate::inspect::{QuorumReplica, QuorumSnapshot};
-use crate::quorum::METADATA_TOPIC;
-use crate::survey::findings::{Findings, Place, update};
-use crate::wire::messages::describe_quorum::{
+use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex};
+use klar_inspect::{QuorumReplica, QuorumSnapshot};
+use klar_state::quorum::METADATA_TOPIC;
+use klar_wire::messages::describe_quorum::{
     DescribeQuorumRequest, DescribeQuorumResponse, PartitionData, PartitionResult, ReplicaState,
     TopicData,
 };
-use crate::wire::messages::list_partition_reassignments::{
+use klar_wire::messages::list_partition_reassignments::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
 };
+
+use super::topics::replication_factor;
+use super::{Asking, Read, Reading, Written, broker_ids, offset};
+use crate::findings::{Findings, Place, update};
 
 /// How long the controller may take, milliseconds. Other questions wait behind this one.
 const CONTROLLER_MS: i32 = 3_000;

@@ -3,16 +3,17 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::{Asking, Read, Reading, Subject, Written, offset};
-use crate::ids::{BrokerId, LeaderEpoch, PartitionIndex, Time};
-use crate::inspect::{GroupOffset, GroupSnapshot, GroupType, one_line};
-use crate::survey::findings::{Findings, some, update};
-use crate::survey::troubles;
-use crate::wire::ErrorCode;
-use crate::wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
-use crate::wire::messages::offset_fetch::{
+use klar_base::ids::{BrokerId, LeaderEpoch, PartitionIndex, Time};
+use klar_inspect::{GroupOffset, GroupSnapshot, GroupType, one_line};
+use klar_wire::ErrorCode;
+use klar_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
+use klar_wire::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponse,
 };
+
+use super::{Asking, Read, Reading, Subject, Written, offset};
+use crate::findings::{Findings, some, update};
+use crate::troubles;
 
 /// The first version of OffsetFetch that takes several groups (KIP-709).
 const FIRST_BATCHED: i16 = 8;

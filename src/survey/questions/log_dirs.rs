@@ -1,15 +1,16 @@
 //! DescribeLogDirs: the sizes of the followed replicas, and whole directories while a view shows them.
 
-use super::offsets::derive_replicas;
-use super::{Asking, Read, Reading, Written, size};
-use crate::client::CallError;
-use crate::ids::PartitionIndex;
-use crate::inspect::{LogDir, LogSize, one_line};
-use crate::survey::findings::{Findings, update};
-use crate::wire::messages::describe_log_dirs::{
+use klar_base::ids::PartitionIndex;
+use klar_client::CallError;
+use klar_inspect::{LogDir, LogSize, one_line};
+use klar_wire::messages::describe_log_dirs::{
     DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsResponse, DescribeLogDirsResult,
 };
-use crate::wire::{DecodeError, ErrorCode};
+use klar_wire::{DecodeError, ErrorCode};
+
+use super::offsets::derive_replicas;
+use super::{Asking, Read, Reading, Written, size};
+use crate::findings::{Findings, update};
 
 /// Before this version a refusal is an empty answer (KIP-784).
 const FIRST_WITH_ERROR: i16 = 3;

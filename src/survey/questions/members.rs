@@ -1,20 +1,21 @@
 //! DescribeGroups and ConsumerGroupDescribe: the members of the groups in view, and what each is assigned.
 
-use super::groups::accepts;
-use super::{Asking, Read, Reading, Written};
-use crate::group::{assigned, subscribed};
-use crate::ids::{BrokerId, PartitionIndex, Time};
-use crate::inspect::{
+use klar_base::ids::{BrokerId, PartitionIndex, Time};
+use klar_inspect::{
     EventKind, GroupMember, GroupSnapshot, GroupType, Reconciliation, TopicPartitions, one_line,
 };
-use crate::survey::findings::{Findings, some, update};
-use crate::wire::ErrorCode;
-use crate::wire::messages::consumer_group_describe::{
+use klar_state::group::{assigned, subscribed};
+use klar_wire::ErrorCode;
+use klar_wire::messages::consumer_group_describe::{
     Assignment, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, Member,
 };
-use crate::wire::messages::describe_groups::{
+use klar_wire::messages::describe_groups::{
     DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroupMember,
 };
+
+use super::groups::accepts;
+use super::{Asking, Read, Reading, Written};
+use crate::findings::{Findings, some, update};
 
 /// `member_type` of a member that speaks the classic protocol (KIP-1099).
 const CLASSIC_MEMBER: i8 = 0;

@@ -11,11 +11,12 @@ mod settings;
 mod topics;
 mod transactions;
 
+use klar_base::ids::{BrokerId, Offset, Time};
+use klar_client::CallError;
+use klar_inspect::{Fact, Sight};
+use klar_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, Reader, Writer};
+
 use super::findings::Findings;
-use crate::client::CallError;
-use crate::ids::{BrokerId, Offset, Time};
-use crate::inspect::{Fact, Sight};
-use crate::wire::{ApiKey, DecodeError, EncodeError, ErrorCode, Reader, Writer};
 
 /// The first version of Metadata that can name a topic without creating it.
 pub const FIRST_METADATA: i16 = 4;

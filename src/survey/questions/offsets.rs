@@ -3,13 +3,14 @@
 //! A high watermark is shown only with a last stable offset that was read after it. In the other order every busy
 //! partition would seem to have an open transaction.
 
-use super::{Asking, Read, Reading, Subject, Written, offset};
-use crate::ids::{Offset, PartitionIndex, Time};
-use crate::inspect::{Isolation, PartitionSnapshot, Reported};
-use crate::survey::findings::Findings;
-use crate::wire::messages::list_offsets::{
+use klar_base::ids::{Offset, PartitionIndex, Time};
+use klar_inspect::{Isolation, PartitionSnapshot, Reported};
+use klar_wire::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
 };
+
+use super::{Asking, Read, Reading, Subject, Written, offset};
+use crate::findings::Findings;
 
 /// Kafka's timestamps for the two ends of a log.
 const EARLIEST: i64 = -2;

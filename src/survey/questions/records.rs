@@ -6,20 +6,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::{Asking, Read, Reading, Subject, Written, offset};
-use crate::client::{CallError, aborted};
-use crate::contents::{Window, record_in};
-use crate::ids::{Offset, PartitionIndex};
-use crate::inspect::{
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_client::{CallError, aborted};
+use klar_inspect::{
     Isolation, LANE_CELLS, Lane, PICTURE_CELLS, PartitionSnapshot, RecordAnswer, RecordFocus,
     Reported, TransactionOutcome, TransactionSpan,
 };
-use crate::survey::findings::{Findings, Place, some};
-use crate::wire::messages::fetch::{
+use klar_state::contents::{Window, record_in};
+use klar_wire::messages::fetch::{
     FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData,
 };
-use crate::wire::records::{BatchView, batches};
-use crate::wire::{DecodeError, ErrorCode};
+use klar_wire::records::{BatchView, batches};
+use klar_wire::{DecodeError, ErrorCode};
+
+use super::{Asking, Read, Reading, Subject, Written, offset};
+use crate::findings::{Findings, Place, some};
 
 /// Bytes asked of one broker at once. Its first batch comes whole, however large.
 const FETCH_BYTES: i32 = 512 * 1024;

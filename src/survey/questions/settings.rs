@@ -3,15 +3,16 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::{Asking, Read, Reading, Written};
-use crate::inspect::{ConfigValue, SIGHT_ROWS, intern, one_line};
-use crate::metadata::configs::topic_row;
-use crate::survey::findings::{Findings, some, update};
-use crate::wire::DecodeError;
-use crate::wire::messages::describe_configs::{
+use klar_inspect::{ConfigValue, SIGHT_ROWS, intern, one_line};
+use klar_state::metadata::configs::topic_row;
+use klar_wire::DecodeError;
+use klar_wire::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
     DescribeConfigsResponse, DescribeConfigsResult,
 };
+
+use super::{Asking, Read, Reading, Written};
+use crate::findings::{Findings, some, update};
 
 /// Kafka's resource types.
 const TOPIC: i8 = 2;

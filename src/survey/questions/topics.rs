@@ -3,20 +3,21 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::brokers::MAX_BROKERS;
-use super::offsets::{derive_replicas, forget_offsets};
-use super::{Asking, Read, Reading, Subject, Written, broker_ids};
-use crate::ids::{BrokerId, LeaderEpoch, PartitionIndex, TopicId};
-use crate::inspect::{
+use klar_base::ids::{BrokerId, LeaderEpoch, PartitionIndex, TopicId};
+use klar_inspect::{
     EventKind, PartitionSnapshot, ReplicaSnapshot, ReplicaState, TopicSnapshot, is_hidden, one_line,
 };
-use crate::survey::findings::Findings;
-use crate::survey::troubles;
-use crate::wire::ErrorCode;
-use crate::wire::messages::metadata::{
+use klar_wire::ErrorCode;
+use klar_wire::messages::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponsePartition,
     MetadataResponseTopic,
 };
+
+use super::brokers::MAX_BROKERS;
+use super::offsets::{derive_replicas, forget_offsets};
+use super::{Asking, Read, Reading, Subject, Written, broker_ids};
+use crate::findings::Findings;
+use crate::troubles;
 
 /// Replicas that a picture holds: a million partitions with three each.
 const MAX_REPLICAS: usize = 3_000_000;

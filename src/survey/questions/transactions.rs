@@ -3,21 +3,22 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{Asking, Read, Reading, Subject, Written, offset};
-use crate::ids::{PartitionIndex, ProducerEpoch, ProducerId, Time};
-use crate::inspect::{
+use klar_base::ids::{PartitionIndex, ProducerEpoch, ProducerId, Time};
+use klar_inspect::{
     OPEN_TRANSACTIONS, OpenTransaction, PartitionSnapshot, TRANSACTION_PARTITIONS,
     TRANSACTIONS_SHOWN, TransactionSnapshot, TransactionState, one_line,
 };
-use crate::survey::findings::{Findings, some, update};
-use crate::wire::ErrorCode;
-use crate::wire::messages::describe_producers::{
+use klar_wire::ErrorCode;
+use klar_wire::messages::describe_producers::{
     DescribeProducersRequest, DescribeProducersResponse, ProducerState, TopicRequest,
 };
-use crate::wire::messages::describe_transactions::{
+use klar_wire::messages::describe_transactions::{
     self, DescribeTransactionsRequest, DescribeTransactionsResponse,
 };
-use crate::wire::messages::list_transactions::{ListTransactionsRequest, ListTransactionsResponse};
+use klar_wire::messages::list_transactions::{ListTransactionsRequest, ListTransactionsResponse};
+
+use super::{Asking, Read, Reading, Subject, Written, offset};
+use crate::findings::{Findings, some, update};
 
 fn is_held_back(partition: &PartitionSnapshot) -> bool {
     partition.last_stable < partition.high_watermark

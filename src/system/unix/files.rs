@@ -6,7 +6,7 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
-use crate::system::Volume;
+use crate::Volume;
 
 /// Whether a file can be cut, renamed and removed while parts of it are mapped.
 pub const MAPS_FILES: bool = true;

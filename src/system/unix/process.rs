@@ -8,7 +8,7 @@ use rlimit::Resource;
 use socket2::{SockAddr, Socket};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::system::Hold;
+use crate::Hold;
 
 /// How ports are kept here. Where a bound socket keeps others from listening on its port, ours would, too.
 pub const HOLD: Hold = if cfg!(target_os = "linux") {

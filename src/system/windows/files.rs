@@ -17,7 +17,7 @@ use windows_sys::Win32::Storage::FileSystem::{
 
 use super::this_user::OnlyThisUser;
 use super::wide;
-use crate::system::Volume;
+use crate::Volume;
 
 /// A file with a mapped part is neither cut nor removed here.
 pub const MAPS_FILES: bool = false;

@@ -17,7 +17,7 @@ use windows_sys::Win32::System::Console::{
 };
 use windows_sys::Win32::System::Threading::CREATE_NO_WINDOW;
 
-use crate::system::Hold;
+use crate::Hold;
 
 /// Two sockets could share a port only if every program could have it, too.
 pub const HOLD: Hold = Hold::Between;

@@ -1,4 +1,4 @@
-//! Build script: turns `assets/protocol/` into Rust under `OUT_DIR`.
+//! Build script: turns `src/wire/protocol/` into Rust under `OUT_DIR`.
 //!
 //! Writes `messages.rs` (structs that decode and encode themselves), `apis.rs` (the API table and the
 //! static field tables) and `errors.rs` (the error table). A bad definition fails the build with its
@@ -15,13 +15,13 @@ use std::{env, fs};
 use model::Definition;
 
 /// Definitions, one file per API or family of record values.
-const DEFINITIONS: &str = "assets/protocol";
+const DEFINITIONS: &str = "protocol";
 /// The error table beside them.
 const ERRORS: &str = "errors.txt";
 
 fn main() {
     println!("cargo::rerun-if-changed={DEFINITIONS}");
-    println!("cargo::rerun-if-changed=src/wire/codegen");
+    println!("cargo::rerun-if-changed=codegen");
     let out = PathBuf::from(env::var_os("OUT_DIR").expect("cargo sets OUT_DIR"));
     let definitions = read_definitions(Path::new(DEFINITIONS));
     let write = |name: &str, text: String| {
@@ -36,7 +36,7 @@ fn main() {
 
 fn read_definitions(folder: &Path) -> Vec<Definition> {
     let mut files: Vec<PathBuf> = fs::read_dir(folder)
-        .expect("assets/protocol is there")
+        .expect("the folder `protocol` is there")
         .map(|entry| entry.expect("a readable folder").path())
         .filter(|path| path.extension().is_some_and(|e| e == "txt") && !path.ends_with(ERRORS))
         .collect();

@@ -1,4 +1,4 @@
-//! Reads the definition files. `assets/protocol/README.md` describes the notation.
+//! Reads the definition files. `src/wire/protocol/README.md` describes the notation.
 //!
 //! Every mistake in a file is an error that names file and line; nothing is guessed.
 

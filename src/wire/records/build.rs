@@ -3,9 +3,10 @@
 //! Guarantees what `validate` demands of others: contiguous offset deltas from 0, a true count, the true
 //! largest timestamp, and a CRC-32C over what is there.
 
+use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
+
 use super::varint::{put_varlong, varlong_bytes};
 use super::{BatchError, BatchHeader, Codec, HeaderSlice};
-use crate::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
 /// Collects records and makes a batch of them.
 #[derive(Debug, Clone)]

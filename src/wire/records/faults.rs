@@ -6,7 +6,7 @@ use thiserror::Error;
 
 use super::latest::NO_TIMESTAMP;
 use super::{BatchHeader, CheckBudget, ProducedRules, RecordSummary, Refusal};
-use crate::wire::ErrorCode;
+use crate::ErrorCode;
 
 /// Why a topic cannot take one record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]

@@ -5,10 +5,10 @@
 //! horizon, in place of the base timestamp (KIP-534). Where whole batches are removed, a filler covers their offsets.
 
 use bytes::{Bytes, BytesMut};
+use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
 use super::latest::NO_TIMESTAMP;
 use super::{BatchError, BatchHeader, BatchView, RecordSummary};
-use crate::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
 /// What a filter left of a batch.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -162,7 +162,7 @@ pub fn begin_filler_at(records: Bytes, at: Offset) -> Bytes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::records::{BatchBuilder, Codec, OwnedRecord, batches};
+    use crate::records::{BatchBuilder, Codec, OwnedRecord, batches};
 
     const LATER: Horizon = Horizon {
         at_ms: 90_000,

@@ -2,9 +2,10 @@
 
 use std::ops::Range;
 
+use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
+
 use super::latest::NO_TIMESTAMP;
 use super::{BatchHeader, BatchView, EndMarker, filler};
-use crate::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
 /// Bytes that are decompressed to find the last record of a batch. A larger batch is served as it is stored.
 const MAX_SEARCHED_BYTES: usize = 4 * 1024 * 1024;

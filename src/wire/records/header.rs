@@ -10,10 +10,10 @@
 //! Parsing checks the format version and the length, and nothing else: what a batch may claim is decided
 //! in `validate`. All integers are big-endian, as everywhere in Kafka.
 
+use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use thiserror::Error;
 
 use super::Codec;
-use crate::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
 /// Why bytes are not a record batch, or not its records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
@@ -52,7 +52,7 @@ pub enum BatchError {
 
 impl BatchError {
     /// Whether the reader stopped at its limit. The batch may well be intact.
-    pub(crate) fn is_over_limit(self) -> bool {
+    pub fn is_over_limit(self) -> bool {
         matches!(
             self,
             BatchError::ExpandsTooMuch { .. } | BatchError::RecordTooLarge { .. }
@@ -60,7 +60,7 @@ impl BatchError {
     }
 
     /// The name under which a reader of a topic reports the error.
-    pub(crate) fn failure_name(self) -> &'static str {
+    pub fn failure_name(self) -> &'static str {
         if self.is_over_limit() {
             "TOO_LARGE"
         } else {

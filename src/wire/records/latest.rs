@@ -80,7 +80,7 @@ pub fn with_latest_timestamp(batch: Bytes, latest_ms: i64) -> Bytes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::records::BatchBuilder;
+    use crate::records::BatchBuilder;
 
     /// A batch of records with these timestamps, whose header says `header_ms`.
     fn batch(codec: Codec, times: &[i64], header_ms: i64) -> Bytes {

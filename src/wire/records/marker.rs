@@ -1,7 +1,8 @@
 //! The markers that end transactions in a partition: control batches of one record (KIP-98).
 
+use klar_base::ids::{LeaderEpoch, ProducerEpoch, ProducerId};
+
 use super::{BatchBuilder, BatchError, BatchView, ControlType};
-use crate::ids::{LeaderEpoch, ProducerEpoch, ProducerId};
 
 /// Version of a marker's key and of its value.
 const VERSION: i16 = 0;

@@ -23,13 +23,13 @@ mod validate;
 mod varint;
 mod view;
 
-pub use crate::ids::{murmur2, partition_for_key};
 pub use build::BatchBuilder;
 pub use codec::Codec;
 pub use faults::{Faults, RecordFault};
 pub use filter::{Filtered, Horizon, begin_filler_at, emptied, filler, filtered};
 pub use gaps::{GapMarker, ending_at_last_record};
 pub use header::{BatchError, BatchHeader};
+pub use klar_base::ids::{murmur2, partition_for_key};
 pub use latest::with_latest_timestamp;
 pub use marker::EndMarker;
 pub use record::{

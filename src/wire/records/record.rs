@@ -3,11 +3,12 @@
 //! Compressed records are read one at a time (`decompressor`), so a batch that expands to gigabytes costs its reader a
 //! decoder's window and its largest record, and ends at the caller's limit. A [`RecordSummary`] costs only the key.
 
+use klar_base::ids::Offset;
+
 use super::build::{nullable_bytes, put_nullable};
 use super::decompressor::RecordDecompressor;
 use super::varint::{put_varlong, take_varint, take_varlong, varlong_bytes};
 use super::{BatchError, BatchHeader, Codec};
-use crate::ids::Offset;
 
 /// Export, search, copy, compaction and the record view decompress at most this much of one batch.
 pub const MAX_DECOMPRESSED_BYTES: usize = 128 * 1024 * 1024;
@@ -123,7 +124,7 @@ impl<'a> Record<'a> {
     }
 
     #[inline(always)]
-    pub(crate) fn summary(&self) -> RecordSummary<'a> {
+    pub fn summary(&self) -> RecordSummary<'a> {
         RecordSummary {
             offset: self.offset,
             timestamp_ms: self.timestamp_ms,

@@ -87,7 +87,7 @@ fn unpacked(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::records::{BatchBuilder, batches};
+    use crate::records::{BatchBuilder, batches};
 
     fn batch(codec: Codec, count: usize) -> Bytes {
         let mut builder = BatchBuilder::new().codec(codec);

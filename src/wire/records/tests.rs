@@ -1,9 +1,9 @@
 //! Record batches as a whole: what is built is read back, and no bytes make a reader panic.
 
+use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use proptest::prelude::*;
 
 use super::*;
-use crate::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
 const LIMIT: usize = MAX_DECOMPRESSED_BYTES;
 
@@ -327,7 +327,7 @@ fn records_too_early_or_too_late_are_named_and_those_without_a_time_are_not() {
         }
         records[5].key = None;
         let refused = validate_produced(&build(codec, &records), &rules).unwrap_err();
-        assert_eq!(refused.code(), crate::wire::ErrorCode::InvalidTimestamp);
+        assert_eq!(refused.code(), crate::ErrorCode::InvalidTimestamp);
         let wrong = |timestamp_ms| RecordFault::Timestamp {
             timestamp_ms,
             earliest_ms,
@@ -384,7 +384,7 @@ fn the_batches_of_one_request_share_what_may_be_unpacked() {
     assert!(check(&large, &mut budget).is_ok());
     let refused = check(&large, &mut budget).unwrap_err();
     assert_eq!(refused, Refusal::UnpacksTooMuch);
-    assert_eq!(refused.code(), crate::wire::ErrorCode::MessageTooLarge);
+    assert_eq!(refused.code(), crate::ErrorCode::MessageTooLarge);
     let small = build(Codec::Gzip, &some_records(3));
     assert_eq!(check(&small, &mut budget), Err(Refusal::UnpacksTooMuch));
     // What was never packed costs nothing to look at.
@@ -524,8 +524,9 @@ fn raw_and_concatenated_xerial_snappy_are_read() {
 
 #[test]
 fn lz4_frames_of_every_shape_are_read() {
-    use lz4_flex::frame::{BlockMode, BlockSize, FrameEncoder, FrameInfo};
     use std::io::Write as _;
+
+    use lz4_flex::frame::{BlockMode, BlockSize, FrameEncoder, FrameInfo};
     let plain = build(Codec::None, &some_records(5_000));
     let body = &plain[BatchHeader::BYTES..];
     for size in [BlockSize::Max64KB, BlockSize::Max256KB, BlockSize::Max4MB] {

@@ -5,6 +5,7 @@
 //! unpacked for it, up to a limit per request. Beyond the limit they are not unpacked if the topic needs no keys: the broker
 //! trusts their header, and readers find any errors inside, because they check too.
 
+use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use thiserror::Error;
 
 use super::faults::Faults;
@@ -12,8 +13,7 @@ use super::latest::NO_TIMESTAMP;
 use super::{
     BatchError, BatchHeader, BatchView, Codec, MAX_DECOMPRESSED_BYTES, RecordSummary, Records,
 };
-use crate::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
-use crate::wire::ErrorCode;
+use crate::ErrorCode;
 
 /// What a topic demands of batches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -8,16 +8,16 @@ mod slices;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use klar::access::Access;
 use klar::cluster::{Cluster, TopicRecord};
 use klar::ids::{Offset, PartitionIndex};
 use klar::inspect::{
     Command, CopyForecast, CopyGroups, CopyPlan, CopyReport, CopyState, CopyTopic,
 };
-use klar::source::copying::{CopyEnd, CopyOrder, Copying, unfinished_copies};
-use klar::wire::ApiKey;
-use klar::wire::messages::produce::ProduceResponse;
-use klar::wire::records::{BatchBuilder, Codec};
+use klar_access::Access;
+use klar_cluster::copying::{CopyEnd, CopyOrder, Copying, plan_copy, unfinished_copies};
+use klar_wire::ApiKey;
+use klar_wire::messages::produce::ProduceResponse;
+use klar_wire::records::{BatchBuilder, Codec};
 use tempfile::TempDir;
 
 use crate::client::{Client, produce_request};
@@ -159,7 +159,7 @@ fn values(cluster: &Cluster, topic: &str) -> Vec<String> {
 }
 
 fn forecast(order: &CopyOrder) -> CopyForecast {
-    let copying = Copying::plan(order.clone(), || {});
+    let copying = plan_copy(order.clone(), Box::new(|| {}));
     eventually("the plan is made", || match &*copying.state() {
         CopyState::Planning { .. } => None,
         CopyState::Planned(forecast) => Some(forecast.clone()),
@@ -168,7 +168,7 @@ fn forecast(order: &CopyOrder) -> CopyForecast {
 }
 
 fn begin(order: &CopyOrder) -> Copying {
-    let copying = Copying::plan(order.clone(), || {});
+    let copying = plan_copy(order.clone(), Box::new(|| {}));
     copying.confirm();
     copying
 }
@@ -397,7 +397,7 @@ fn a_group_is_never_moved_past_records_that_it_has_not_read() {
     );
 
     commit(&pair.target, "billing", 5);
-    let copying = Copying::plan(again, || {});
+    let copying = plan_copy(again, Box::new(|| {}));
     eventually("the plan is made", || {
         matches!(*copying.state(), CopyState::Planned(_)).then_some(())
     });

@@ -6,9 +6,9 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use klar::inspect::{FieldChange, FieldRule};
-use klar::wire::messages::fetch::FetchResponse;
-use klar::wire::records::batches;
-use klar::wire::{Reader, Writer, request, response};
+use klar_wire::messages::fetch::FetchResponse;
+use klar_wire::records::batches;
+use klar_wire::{Reader, Writer, request, response};
 
 use super::*;
 use crate::remote::mock::{Mock, topic_name};

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use klar::inspect::{ClusterSnapshot, Fact, RemoteState, Reported};
-use klar::survey::{MAX_BYTES_PER_S, MAX_REQUESTS_PER_S};
-use klar::wire::{ApiKey, ErrorCode};
+use klar_survey::{MAX_BYTES_PER_S, MAX_REQUESTS_PER_S};
+use klar_wire::{ApiKey, ErrorCode};
 
 use super::mock::{COMMITTED, RECORDS, topic_name};
 use super::stage::{Stage, groups, lanes, rows};

@@ -4,10 +4,10 @@ use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener};
 
 use klar::Cluster;
-use klar::access::Access;
 use klar::ids::{Offset, PartitionIndex};
 use klar::inspect::*;
 use klar::source::{Abilities, Source as _};
+use klar_access::Access;
 
 use super::watcher::Watcher;
 

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use klar::client::{Action, Address, LinkId, Machine as _};
 use klar::ids::{Offset, PartitionIndex, Time};
 use klar::inspect::{ClusterSnapshot, Failure, Focus, LaneFocus, RemoteSnapshot, Sight};
-use klar::survey::Survey;
-use klar::wire::ApiKey;
+use klar_survey::Survey;
+use klar_wire::ApiKey;
 
 use super::mock::{Mock, PARTITIONS, topic_name};
 

@@ -2,7 +2,7 @@
 
 use klar::ids::{BrokerId, Offset, PartitionIndex};
 use klar::inspect::{EventKind, RecordFocus, RemoteSnapshot, RemoteState, Reported};
-use klar::wire::ApiKey;
+use klar_wire::ApiKey;
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 

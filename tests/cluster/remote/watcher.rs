@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use klar::access::Access;
 use klar::inspect::{ClusterSnapshot, Command, Done, Failure};
 use klar::source::Source as _;
-use klar::source::remote::{Remote, RemoteSource};
+use klar_access::Access;
+use klar_cluster::sources::{Remote, RemoteSource};
 
 const PATIENCE: Duration = Duration::from_secs(120);
 

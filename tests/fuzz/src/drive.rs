@@ -3,18 +3,18 @@
 use std::path::PathBuf;
 
 use bytes::Bytes;
-use klar::broker::effect::Effect;
-use klar::broker::{Broker, BrokerConfig, ConnectionFacts, Listener, OpenError};
-use klar::ids::{BrokerId, ConnectionId, Time};
-use klar::inspect::Durability;
-use klar::storage::MemoryDisk;
-use klar::wire::fields::Side;
-use klar::wire::messages::create_topics::{
+use klar_base::ids::{BrokerId, ConnectionId, Time};
+use klar_broker::effect::Effect;
+use klar_broker::{Broker, BrokerConfig, ConnectionFacts, Listener, OpenError};
+use klar_inspect::Durability;
+use klar_storage::MemoryDisk;
+use klar_wire::fields::Side;
+use klar_wire::messages::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
-use klar::wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use klar::wire::request::RequestHeader;
-use klar::wire::{ApiKey, Writer};
+use klar_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use klar_wire::request::RequestHeader;
+use klar_wire::{ApiKey, Writer};
 
 /// When the broker starts.
 pub const START: Time = Time(1_770_000_000_000_000);

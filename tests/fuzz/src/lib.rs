@@ -4,14 +4,14 @@
 //! version, and a body. Each target must neither panic nor hold more than the decoder's budget.
 
 pub mod drive;
-#[path = "../../wire/heap.rs"]
+#[path = "../../../src/wire/tests/heap.rs"]
 pub mod heap;
 
 use bytes::Bytes;
-use klar::wire::apis;
-use klar::wire::fields::Side;
-use klar::wire::records::BatchHeader;
-use klar::wire::{DecodeError, Reader, Writer};
+use klar_wire::apis;
+use klar_wire::fields::Side;
+use klar_wire::records::BatchHeader;
+use klar_wire::{DecodeError, Reader, Writer};
 
 /// What the harness itself may hold beyond the budget: the input's copy and its reference count.
 const SLACK_BYTES: usize = 512;
@@ -44,12 +44,12 @@ macro_rules! rows {
             key: $key,
             side: side!($side),
             decode: |bytes, version| {
-                klar::wire::messages::$module::$name::decode(&mut Reader::new(bytes), version)?;
+                klar_wire::messages::$module::$name::decode(&mut Reader::new(bytes), version)?;
                 Ok(())
             },
             settle: |bytes, version| {
                 let again = |bytes| {
-                    let read = klar::wire::messages::$module::$name::decode(
+                    let read = klar_wire::messages::$module::$name::decode(
                         &mut Reader::new(bytes),
                         version,
                     );
@@ -65,7 +65,7 @@ macro_rules! rows {
         }),*];
     };
 }
-klar::every_message!(rows);
+klar_wire::every_message!(rows);
 
 /// The message, version and body an input stands for; `None` if it is too short.
 pub fn pick(side: Side, input: &[u8]) -> Option<(&'static Message, i16, &[u8])> {

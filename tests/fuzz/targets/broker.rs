@@ -4,9 +4,9 @@
 //! it panic or leave it in a state its own checks refuse; at the end it must open again from its disk.
 #![no_main]
 
-use klar::inspect::Focus;
-use klar::storage::MemoryDisk;
 use klar_fuzz::drive::{Drive, START, disk_after};
+use klar_inspect::Focus;
+use klar_storage::MemoryDisk;
 
 /// Steps taken of one input.
 const MAX_STEPS: usize = 64;

@@ -6,11 +6,11 @@
 
 use std::path::Path;
 
-use klar::ids::{ProducerEpoch, ProducerId};
-use klar::inspect::Focus;
-use klar::storage::{Disk, MemoryDisk};
-use klar::wire::records::BatchBuilder;
+use klar_base::ids::{ProducerEpoch, ProducerId};
 use klar_fuzz::drive::{Drive, START, disk_after};
+use klar_inspect::Focus;
+use klar_storage::{Disk, MemoryDisk};
+use klar_wire::records::BatchBuilder;
 
 thread_local! {
     static STOPPED: MemoryDisk = disk_after(life, true);

@@ -2,9 +2,9 @@
 #![no_main]
 
 use bytes::Bytes;
-use klar::wire::request::decode_header;
-use klar::wire::{ApiKey, Reader, apis, response};
 use klar_fuzz::{EVERY, within_budget};
+use klar_wire::request::decode_header;
+use klar_wire::{ApiKey, Reader, apis, response};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let whole = Bytes::copy_from_slice(input);

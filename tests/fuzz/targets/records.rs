@@ -1,8 +1,8 @@
 //! Any record batch: header, all five codecs, records and their headers, and what a broker checks.
 #![no_main]
 
-use klar::ids::{LeaderEpoch, Offset};
-use klar::wire::records::{
+use klar_base::ids::{LeaderEpoch, Offset};
+use klar_wire::records::{
     BatchView, ProducedRules, batches, set_base, set_log_append_time, validate_produced,
 };
 

@@ -2,8 +2,8 @@
 #![no_main]
 
 use bytes::Bytes;
-use klar::wire::ApiKey;
-use klar::wire::fields::{MAX_NODES, Node, Side, describe};
+use klar_wire::ApiKey;
+use klar_wire::fields::{MAX_NODES, Node, Side, describe};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     for side in [Side::Request, Side::Response] {

@@ -2,13 +2,14 @@
 
 #![allow(clippy::unwrap_used)]
 
-use klar::cluster::{Cluster, ClusterConfig, ClusterEnd};
-use klar::ids::BrokerId;
-use klar::inspect::{ClusterSnapshot, Command, Durability, ProduceOne, ProducerSettings};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
+
+use klar::cluster::{Cluster, ClusterConfig, ClusterEnd};
+use klar::ids::BrokerId;
+use klar::inspect::{ClusterSnapshot, Command, Durability, ProduceOne, ProducerSettings};
 
 fn until(
     cluster: &Cluster,

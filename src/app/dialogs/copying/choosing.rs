@@ -1,14 +1,14 @@
 //! The fields of the two forms.
 
 use egui::{ScrollArea, TextWrapMode, Ui};
+use klar_inspect::{Compression, one_line};
 
-use crate::app::forms::copying::{Arrival, MAX_RULES, MoveForm, RuleKind, RuleRow, SliceForm};
-use crate::app::forms::produce::COMPRESSIONS;
-use crate::app::scene::Scene;
-use crate::app::state::ClusterWish;
-use crate::app::theme::{size, space};
-use crate::app::{format, widgets};
-use crate::inspect::{Compression, one_line};
+use crate::forms::copying::{Arrival, MAX_RULES, MoveForm, RuleKind, RuleRow, SliceForm};
+use crate::forms::produce::COMPRESSIONS;
+use crate::scene::Scene;
+use crate::state::ClusterWish;
+use crate::theme::{size, space};
+use crate::{format, widgets};
 
 /// Heights of the lists of topics and rules, points.
 const TOPICS_HEIGHT: f32 = 160.0;

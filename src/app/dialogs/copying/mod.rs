@@ -10,17 +10,17 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use egui::{Color32, Label, RichText, ScrollArea, Ui};
+use klar_inspect::{Compression, CopyPlan, Failure, UnfinishedCopy, one_line};
+use klar_source::copying::{CopyEnd, CopyOrder};
 
 use self::plan::{Asked, Planned};
-use crate::app::actions::copying::MOVE;
-use crate::app::desktop::ask::Ask;
-use crate::app::forms::copying::{MoveForm, SliceForm};
-use crate::app::scene::Scene;
-use crate::app::state::{CopyLine, CopyStart, OpenCluster};
-use crate::app::theme::{Theme, space};
-use crate::app::widgets;
-use crate::inspect::{Compression, CopyPlan, Failure, UnfinishedCopy, one_line};
-use crate::source::copying::{CopyEnd, CopyOrder, Copying, unfinished_copies};
+use crate::actions::copying::MOVE;
+use crate::desktop::ask::Ask;
+use crate::forms::copying::{MoveForm, SliceForm};
+use crate::scene::Scene;
+use crate::state::{CopyLine, CopyStart, OpenCluster};
+use crate::theme::{Theme, space};
+use crate::widgets;
 
 /// Progress is drawn at most this often.
 const REPAINT: Duration = Duration::from_millis(100);
@@ -49,8 +49,11 @@ impl CopyDialogs {
     pub fn begin(&mut self, scene: &mut Scene<'_>, start: &CopyStart) {
         let dirs = [true, false].map(|uses_own| scene.state.copies.journal_dir(uses_own));
         let dirs: BTreeSet<PathBuf> = dirs.into_iter().flatten().collect();
-        let list = move || dirs.iter().flat_map(|dir| unfinished_copies(dir)).collect();
-        self.listing = Ask::begin(scene.ctx, list).ok();
+        self.listing = scene.state.copies.backend.and_then(|backend| {
+            let unfinished = backend.unfinished_copies;
+            let list = move || dirs.iter().flat_map(|dir| unfinished(dir)).collect();
+            Ask::begin(scene.ctx, list).ok()
+        });
         match start {
             CopyStart::Move(topic) => self.moving = MoveForm::of(topic.as_deref()),
             CopyStart::Slice(topic) if self.slice.topic.from == *topic => {}
@@ -180,10 +183,14 @@ impl CopyDialogs {
     }
 
     fn plan(&mut self, scene: &Scene<'_>, mut order: CopyOrder, start_over: bool) {
+        let Some(backend) = scene.state.copies.backend else {
+            return;
+        };
         order.start_over = start_over;
         order.compression = self.compression;
         let ctx = scene.ctx.clone();
-        let copying = Copying::plan(order.clone(), move || ctx.request_repaint_after(REPAINT));
+        let wake = Box::new(move || ctx.request_repaint_after(REPAINT));
+        let copying = (backend.plan_copy)(order.clone(), wake);
         self.planned = Some(Planned {
             line: CopyLine {
                 order,

@@ -1,14 +1,14 @@
 //! The plan of a copy, and the button that confirms it.
 
 use egui::{Button, Label, RichText, ScrollArea, Ui, vec2};
+use klar_inspect::{CopyForecast, CopyState, one_line};
 
 use super::say;
-use crate::app::dialogs::show_failure;
-use crate::app::scene::Scene;
-use crate::app::state::{ClusterWish, CopyLine, Dialog, MAX_COPIES};
-use crate::app::theme::{self, Theme, size, space};
-use crate::app::{format, widgets};
-use crate::inspect::{CopyForecast, CopyState, one_line};
+use crate::dialogs::show_failure;
+use crate::scene::Scene;
+use crate::state::{ClusterWish, CopyLine, Dialog, MAX_COPIES};
+use crate::theme::{self, Theme, size, space};
+use crate::{format, widgets};
 
 /// The plan has this height from the start, so no button moves when it arrives, points.
 const HEIGHT: f32 = 240.0;

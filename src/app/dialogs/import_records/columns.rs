@@ -1,12 +1,12 @@
 //! The first rows of a file, and above each column what it becomes.
 
 use egui::{Align, ComboBox, Layout, Rect, Role, ScrollArea, Ui, UiBuilder, WidgetInfo, vec2};
+use klar_formats::Sample;
+use klar_inspect::{Column, ColumnUse};
 
-use crate::app::forms::import::ImportForm;
-use crate::app::theme::{self, Theme, size, space};
-use crate::app::widgets;
-use crate::formats::Sample;
-use crate::inspect::{Column, ColumnUse};
+use crate::forms::import::ImportForm;
+use crate::theme::{self, Theme, size, space};
+use crate::widgets;
 
 /// What a column can become, with what that means.
 const USES: [(ColumnUse, &str, &str); 8] = [

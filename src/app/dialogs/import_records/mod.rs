@@ -9,18 +9,18 @@ use std::path::{Path, PathBuf};
 use egui::{
     Align, ComboBox, DragValue, Event, Label, Layout, RichText, Role, ScrollArea, Ui, WidgetInfo,
 };
+use klar_formats::{FileRecord, Sample, Wrong};
+use klar_inspect::{Command, FileReading};
 
 use super::file_field::{FileField, Purpose};
 use super::{MAX_PARTITIONS, failure, is_waiting};
-use crate::app::desktop::ask::Ask;
-use crate::app::desktop::file_sample::{self, FileSample};
-use crate::app::forms::import::ImportForm;
-use crate::app::scene::Scene;
-use crate::app::state::Dialog;
-use crate::app::theme::{self, Theme, size, space};
-use crate::app::{format, widgets};
-use crate::formats::{FileRecord, Sample, Wrong};
-use crate::inspect::{Command, FileReading};
+use crate::desktop::ask::Ask;
+use crate::desktop::file_sample::{self, FileSample};
+use crate::forms::import::ImportForm;
+use crate::scene::Scene;
+use crate::state::Dialog;
+use crate::theme::{self, Theme, size, space};
+use crate::{format, widgets};
 
 /// Topics the list beside the topic's name offers; others can be typed.
 const TOPICS_OFFERED: usize = 200;

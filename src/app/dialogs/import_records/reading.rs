@@ -1,12 +1,12 @@
 //! The settings for reading a file. klar detects them, and the user can change each one.
 
 use egui::{ComboBox, Role, Ui, WidgetInfo};
+use klar_formats::Sample;
+use klar_inspect::{ColumnUse, DateOrder, FileFormat, FileReading};
 
-use crate::app::forms::import::ImportForm;
-use crate::app::theme::size;
-use crate::app::widgets;
-use crate::formats::Sample;
-use crate::inspect::{ColumnUse, DateOrder, FileFormat, FileReading};
+use crate::forms::import::ImportForm;
+use crate::theme::size;
+use crate::widgets;
 
 const FORMATS: [(FileFormat, &str); 4] = [
     (FileFormat::Table, "Table"),

@@ -1,13 +1,13 @@
 //! The first records that a file becomes.
 
 use egui::Ui;
+use klar_base::ids::partition_for_key;
+use klar_formats::{FileRecord, Sample};
 
-use crate::app::format;
-use crate::app::query::record_text::preview;
-use crate::app::theme::Theme;
-use crate::app::widgets::{Cell, Column, table_header, table_row};
-use crate::formats::{FileRecord, Sample};
-use crate::ids::partition_for_key;
+use crate::format;
+use crate::query::record_text::preview;
+use crate::theme::Theme;
+use crate::widgets::{Cell, Column, table_header, table_row};
 
 /// Records that are shown.
 const RECORDS: usize = 4;

@@ -1,8 +1,9 @@
 use std::sync::Arc;
 
+use klar_base::ids::{BrokerId, LeaderEpoch, PartitionIndex};
+use klar_inspect::{BrokerSnapshot, PartitionSnapshot, TopicSnapshot, Totals};
+
 use super::*;
-use crate::ids::{BrokerId, LeaderEpoch, PartitionIndex};
-use crate::inspect::{BrokerSnapshot, PartitionSnapshot, TopicSnapshot, Totals};
 
 fn ids(numbers: &[i32]) -> Vec<BrokerId> {
     numbers.iter().copied().map(BrokerId).collect()
@@ -43,7 +44,7 @@ fn picture(
     failed_produces: u64,
     events: &[(i64, EventKind)],
 ) -> Arc<ClusterSnapshot> {
-    let replica = |id: &BrokerId| crate::inspect::ReplicaSnapshot::unknown(*id);
+    let replica = |id: &BrokerId| klar_inspect::ReplicaSnapshot::unknown(*id);
     let all = ids(&[1, 2, 3]);
     let partition = PartitionSnapshot {
         leader: (in_sync > 0).then_some(BrokerId(1)),

@@ -1,6 +1,7 @@
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_inspect::Cell;
+
 use super::*;
-use crate::ids::{Offset, PartitionIndex};
-use crate::inspect::Cell;
 
 /// A picture whose one lane has each of these keys so many times.
 fn picture(keys: &[(&str, usize)]) -> ClusterSnapshot {

@@ -1,9 +1,10 @@
 use std::sync::Arc;
 
-use super::*;
-use crate::inspect::{
+use klar_inspect::{
     BrokerSnapshot, ConfigValue, Failure, Outcome, RegistrationSnapshot, ReplicaSnapshot,
 };
+
+use super::*;
 
 const ORDERS_0: (&str, PartitionIndex) = ("orders", PartitionIndex(0));
 
@@ -20,7 +21,7 @@ fn partition(replicas: &[(i32, i64)], isr: &[i32]) -> PartitionSnapshot {
     let replica = |(number, end): &(i32, i64)| ReplicaSnapshot {
         log_end: Offset(*end),
         in_sync: isr.contains(number),
-        state: crate::inspect::ReplicaState::Follower,
+        state: klar_inspect::ReplicaState::Follower,
         ..ReplicaSnapshot::unknown(id(*number))
     };
     PartitionSnapshot {

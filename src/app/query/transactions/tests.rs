@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use super::*;
-use crate::ids::{BrokerId, LeaderEpoch};
-use crate::inspect::{
+use klar_base::ids::{BrokerId, LeaderEpoch};
+use klar_inspect::{
     Cell, CellKind, ConsumerPlan, ConsumerReads, ConsumerSnapshot, ConsumerState, GroupMember,
     GroupOffset, GroupSnapshot, GroupType, PendingOffset, ReadFrom, TopicSnapshot,
 };
+
+use super::*;
 
 const NOW: Time = Time(100_000_000);
 

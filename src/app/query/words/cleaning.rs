@@ -1,9 +1,10 @@
 //! Terms about compacted topics.
 
+use klar_inspect::CleaningSnapshot;
+
 use super::{Here, Word};
-use crate::app::format;
-use crate::app::query::cleaning::{dirty_share, is_compacted, least_dirty, percent};
-use crate::inspect::CleaningSnapshot;
+use crate::format;
+use crate::query::cleaning::{dirty_share, is_compacted, least_dirty, percent};
 
 pub const WORDS: &[Word] = &[
     Word {

@@ -1,8 +1,9 @@
 //! Terms about producers and consumers.
 
+use klar_inspect::{Acks, AutoOffsetReset, ConsumerReads, MemberPlan};
+
 use super::{Here, Word};
-use crate::app::format;
-use crate::inspect::{Acks, AutoOffsetReset, ConsumerReads, MemberPlan};
+use crate::format;
 
 pub const WORDS: &[Word] = &[
     Word {

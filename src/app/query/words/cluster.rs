@@ -1,10 +1,11 @@
 //! Terms about brokers and the controller.
 
+use klar_base::ids::BrokerId;
+use klar_inspect::EventKind;
+
 use super::{Here, Word};
-use crate::app::format;
-use crate::app::query::replicas::{brokers, is_up};
-use crate::ids::BrokerId;
-use crate::inspect::EventKind;
+use crate::format;
+use crate::query::replicas::{brokers, is_up};
 
 pub const WORDS: &[Word] = &[
     Word {

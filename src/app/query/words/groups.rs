@@ -1,11 +1,10 @@
 //! Terms about consumer groups.
 
+use klar_inspect::{GroupMember, GroupType};
+
 use super::Word;
-use crate::app::format;
-use crate::app::query::groups::{
-    each_committed, kind_word, lag_total, receives_total, state_words,
-};
-use crate::inspect::{GroupMember, GroupType};
+use crate::format;
+use crate::query::groups::{each_committed, kind_word, lag_total, receives_total, state_words};
 
 pub const WORDS: &[Word] = &[
     Word {

@@ -1,14 +1,15 @@
 //! The source of examples: the picture and the selection. Without a selection, it picks the most instructive item.
 
-use crate::app::format;
-use crate::app::query::groups::member_names;
-use crate::app::query::internal;
-use crate::app::query::replicas::is_thin;
-use crate::ids::{BrokerId, PartitionIndex, Time};
-use crate::inspect::{
+use klar_base::ids::{BrokerId, PartitionIndex, Time};
+use klar_inspect::{
     BrokerSnapshot, ClusterSnapshot, ConsumerSnapshot, GroupMember, GroupSnapshot,
     PartitionSnapshot, ProducerSnapshot, RecordAnswer, RecordDetail, TopicSnapshot,
 };
+
+use crate::format;
+use crate::query::groups::member_names;
+use crate::query::internal;
+use crate::query::replicas::is_thin;
 
 /// The picture, and what of it is looked at.
 #[derive(Debug, Clone)]

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use klar_base::ids::BrokerId;
+use klar_inspect::{Event, EventKind, PartitionSnapshot};
+
 use super::{Here, Word};
-use crate::app::format;
-use crate::app::query::moves;
-use crate::app::query::replicas::{brokers, factor, is_thin, min_in_sync};
-use crate::ids::BrokerId;
-use crate::inspect::{Event, EventKind, PartitionSnapshot};
+use crate::format;
+use crate::query::moves;
+use crate::query::replicas::{brokers, factor, is_thin, min_in_sync};
 
 pub const WORDS: &[Word] = &[
     Word {

@@ -1,12 +1,13 @@
 //! Terms about records and logs.
 
+use klar_base::ids::Offset;
+use klar_inspect::{CellKind, PartitionSnapshot, TopicSnapshot};
+
 use super::{Here, Word};
-use crate::app::format;
-use crate::app::query::groups::transaction_of;
-use crate::app::query::record_text::preview;
-use crate::app::query::transactions::holder;
-use crate::ids::Offset;
-use crate::inspect::{CellKind, PartitionSnapshot, TopicSnapshot};
+use crate::format;
+use crate::query::groups::transaction_of;
+use crate::query::record_text::preview;
+use crate::query::transactions::holder;
 
 /// Characters of a key or a header in an example.
 const CHARS: usize = 40;

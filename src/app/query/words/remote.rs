@@ -1,8 +1,9 @@
 //! Which examples hold on a remote cluster, whose pictures lack many numbers.
 
+use klar_inspect::Fact;
+
 use super::{Here, Word};
-use crate::app::query::reported::{self, absent, has_lag, has_offsets, is_described};
-use crate::inspect::Fact;
+use crate::query::reported::{self, absent, has_lag, has_offsets, is_described};
 
 /// Words whose examples need facts that only klar's own brokers report.
 const INSIDE: &[&str] = &[

@@ -1,10 +1,11 @@
 //! Terms about transactions.
 
+use klar_inspect::{CellKind, EventKind, TransactionSnapshot};
+
 use super::records::in_sight;
 use super::{Here, Word};
-use crate::app::format;
-use crate::app::query::transactions::{Trouble, open};
-use crate::inspect::{CellKind, EventKind, TransactionSnapshot};
+use crate::format;
+use crate::query::transactions::{Trouble, open};
 
 pub const WORDS: &[Word] = &[
     Word {

@@ -4,14 +4,14 @@
 use std::time::Duration;
 
 use egui::{Align, Layout as Place, ScrollArea, Ui};
+use klar_base::ids::Time;
+use klar_inspect::{Arrival, AskedApi, Checkup, Finding};
 
-use crate::app::format;
-use crate::app::query::nothing::filtered;
-use crate::app::scene::Scene;
-use crate::app::theme::{Theme, space};
-use crate::app::widgets::{self, Facts};
-use crate::ids::Time;
-use crate::inspect::{Arrival, AskedApi, Checkup, Finding};
+use crate::format;
+use crate::query::nothing::filtered;
+use crate::scene::Scene;
+use crate::theme::{Theme, space};
+use crate::widgets::{self, Facts};
 
 /// Clients that are drawn; the filter finds the others.
 const SHOWN_MOST: usize = 64;
@@ -162,7 +162,7 @@ fn second_dial(ui: &mut Ui, now: Time, finding: Finding, told: &Arrival) {
         widgets::muted(ui, &format!("broker {}", told.broker));
         ui.add(egui::Label::new(
             egui::RichText::new(words)
-                .font(crate::app::theme::body())
+                .font(crate::theme::body())
                 .color(color),
         ));
     });

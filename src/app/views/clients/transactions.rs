@@ -1,15 +1,15 @@
 //! The transactions of the whole cluster, as their coordinators and the partitions report them.
 
 use egui::Ui;
+use klar_inspect::Fact;
 
-use crate::app::actions::help;
-use crate::app::query::nothing::{filtered, no_transactions};
-use crate::app::query::reported;
-use crate::app::query::transactions::Trouble;
-use crate::app::scene::Scene;
-use crate::app::views::transactions::{Line, table};
-use crate::app::widgets;
-use crate::inspect::Fact;
+use crate::actions::help;
+use crate::query::nothing::{filtered, no_transactions};
+use crate::query::reported;
+use crate::query::transactions::Trouble;
+use crate::scene::Scene;
+use crate::views::transactions::{Line, table};
+use crate::widgets;
 
 /// How many nobody will end.
 pub fn hanging(scene: &Scene<'_>) -> usize {

@@ -6,6 +6,8 @@ use egui::{
     CornerRadius, Rect, Response, Role, Sense, Shape, Stroke, StrokeKind, Ui, WidgetInfo, pos2,
     vec2,
 };
+use klar_inspect::faults::Lost;
+use klar_inspect::{BrokerSnapshot, BrokerState};
 
 use super::drag::Dragged;
 use super::heatmap;
@@ -13,16 +15,14 @@ use super::lanes::{self, Parts};
 use super::layout::{Detail, Fit, card_body};
 use super::lost::{Gap, above_bar};
 use super::rows::{Row, Urgency};
-use crate::app::format;
-use crate::app::input::dropping::takes_files;
-use crate::app::query::replicas::{ReplicaRole, is_up};
-use crate::app::scene::Scene;
-use crate::app::state::Selection;
-use crate::app::theme::{self, Theme, cluster as measure, radius, size, space};
-use crate::app::widgets::lane::{Metrics, Quad};
-use crate::app::widgets::{self, lane_paint};
-use crate::inspect::faults::Lost;
-use crate::inspect::{BrokerSnapshot, BrokerState};
+use crate::format;
+use crate::input::dropping::takes_files;
+use crate::query::replicas::{ReplicaRole, is_up};
+use crate::scene::Scene;
+use crate::state::Selection;
+use crate::theme::{self, Theme, cluster as measure, radius, size, space};
+use crate::widgets::lane::{Metrics, Quad};
+use crate::widgets::{self, lane_paint};
 
 /// Replicas a card's text alternative names one by one.
 const DESCRIBED: usize = 24;

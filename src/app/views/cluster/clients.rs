@@ -6,16 +6,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use egui::{Rect, Ui};
+use klar_base::ids::BrokerId;
+use klar_inspect::{ClusterSnapshot, ConnectionSnapshot, ProducerSnapshot};
 
 use super::ends::{Cards, End, Line, Wire, asked_on};
-use crate::app::format;
-use crate::app::query::links::waits_for;
-use crate::app::query::replicas::{brokers, is_peer};
-use crate::app::scene::Scene;
-use crate::app::state::Selection;
-use crate::app::theme::{Theme, cluster as measure};
-use crate::ids::BrokerId;
-use crate::inspect::{ClusterSnapshot, ConnectionSnapshot, ProducerSnapshot};
+use crate::format;
+use crate::query::links::waits_for;
+use crate::query::replicas::{brokers, is_peer};
+use crate::scene::Scene;
+use crate::state::Selection;
+use crate::theme::{Theme, cluster as measure};
 
 /// Somebody on the left.
 enum Client<'a> {

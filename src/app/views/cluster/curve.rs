@@ -3,7 +3,7 @@
 use egui::{Pos2, Rect, pos2, vec2};
 
 use super::layout::Layout;
-use crate::app::theme::cluster as measure;
+use crate::theme::cluster as measure;
 
 /// Points a curve is drawn and hit with.
 const STEPS: usize = 24;

@@ -8,16 +8,16 @@ use std::sync::Arc;
 use egui::{
     Color32, CornerRadius, CursorIcon, DragAndDrop, Pos2, Rect, Shape, Stroke, StrokeKind, Ui, vec2,
 };
+use klar_base::ids::{BrokerId, PartitionIndex};
+use klar_inspect::{ClusterSnapshot, Severity};
 
 use super::layout::Layout;
-use crate::app::actions::faults::perform;
-use crate::app::query::moves::{self, Dropped, Preview};
-use crate::app::scene::Scene;
-use crate::app::state::Dialog;
-use crate::app::state::notices::Notice;
-use crate::app::theme::{self, Theme, radius, size, space};
-use crate::ids::{BrokerId, PartitionIndex};
-use crate::inspect::{ClusterSnapshot, Severity};
+use crate::actions::faults::perform;
+use crate::query::moves::{self, Dropped, Preview};
+use crate::scene::Scene;
+use crate::state::Dialog;
+use crate::state::notices::Notice;
+use crate::theme::{self, Theme, radius, size, space};
 
 /// A replica that is being dragged.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -9,19 +9,19 @@ use egui::{
     Align2, Color32, CornerRadius, Id, Pos2, Rect, Role, Sense, Shape, Stroke, StrokeKind, Ui,
     WidgetInfo, pos2, vec2,
 };
+use klar_base::ids::{BrokerId, PartitionIndex};
+use klar_inspect::{Asker, ClusterSnapshot, ConnectionSnapshot, InFlight, WaitsFor};
 
 use super::curve::Curve;
 use super::layout::{Detail, Layout, Sides, card_body};
 use super::rows::Row;
 use super::wires::{Counts, flight, request};
 use super::{clients, groups};
-use crate::app::query::replicas::ReplicaRole;
-use crate::app::scene::Scene;
-use crate::app::state::Selection;
-use crate::app::theme::{self, Theme, cluster as measure, radius, size, space};
-use crate::app::{format, widgets};
-use crate::ids::{BrokerId, PartitionIndex};
-use crate::inspect::{Asker, ClusterSnapshot, ConnectionSnapshot, InFlight, WaitsFor};
+use crate::query::replicas::ReplicaRole;
+use crate::scene::Scene;
+use crate::state::Selection;
+use crate::theme::{self, Theme, cluster as measure, radius, size, space};
+use crate::{format, widgets};
 
 /// Rows of a card that a wire meets one by one.
 const ROWS_MET: usize = 6;

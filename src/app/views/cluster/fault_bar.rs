@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use egui::{Align2, Galley, Rect, Stroke, Ui, pos2, vec2};
+use klar_inspect::faults::{Leads, Step, Story, took};
 
-use crate::app::theme::{self, Theme, cluster as measure, lane, radius, size, space};
-use crate::inspect::faults::{Leads, Step, Story, took};
+use crate::theme::{self, Theme, cluster as measure, lane, radius, size, space};
 
 /// The bar, and two rows of text below it.
 pub const HEIGHT: f32 = measure::FAULT_BAR + space::XS + 2.0 * lane::TEXT_HEIGHT;

@@ -10,19 +10,19 @@ use egui::{
     Align, Color32, CornerRadius, FontId, Galley, Layout as Place, Pos2, Rect, Role, Sense, Stroke,
     StrokeKind, Ui, UiBuilder, WidgetInfo, pos2, vec2,
 };
+use klar_base::ids::{BrokerId, Time};
+use klar_inspect::faults::{SETTINGS, Story};
+use klar_inspect::one_line;
 
 use super::fault_bar;
-use crate::app::actions::cluster::copy_fault;
-use crate::app::actions::past::{can_watch_again, watch_again};
-use crate::app::input::steady;
-use crate::app::query::fault_text;
-use crate::app::scene::Scene;
-use crate::app::state::Selection;
-use crate::app::theme::{self, Theme, cluster as measure, radius, size, space};
-use crate::app::{format, widgets};
-use crate::ids::{BrokerId, Time};
-use crate::inspect::faults::{SETTINGS, Story};
-use crate::inspect::one_line;
+use crate::actions::cluster::copy_fault;
+use crate::actions::past::{can_watch_again, watch_again};
+use crate::input::steady;
+use crate::query::fault_text;
+use crate::scene::Scene;
+use crate::state::Selection;
+use crate::theme::{self, Theme, cluster as measure, radius, size, space};
+use crate::{format, widgets};
 
 /// Rows of a paragraph in the card, and where it covers the picture.
 const ROWS: usize = 2;

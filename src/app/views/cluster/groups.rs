@@ -4,20 +4,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use egui::{Rect, Ui};
+use klar_base::ids::{BrokerId, PartitionIndex};
+use klar_inspect::{ClusterSnapshot, ConnectionSnapshot, ConsumerSnapshot, GroupSnapshot};
 
 use super::clients::{has_written, to_broker, unanswered};
 use super::ends::{Cards, End, Line, Wire};
-use crate::app::format;
-use crate::app::query::consumers;
-use crate::app::query::groups::{lag_total, state_words};
-use crate::app::query::replicas::brokers;
-use crate::app::query::reported;
-use crate::app::scene::Scene;
-use crate::app::state::Selection;
-use crate::app::theme::{Theme, cluster as measure};
-use crate::app::views::groups::lag_ink;
-use crate::ids::{BrokerId, PartitionIndex};
-use crate::inspect::{ClusterSnapshot, ConnectionSnapshot, ConsumerSnapshot, GroupSnapshot};
+use crate::format;
+use crate::query::consumers;
+use crate::query::groups::{lag_total, state_words};
+use crate::query::replicas::brokers;
+use crate::query::reported;
+use crate::scene::Scene;
+use crate::state::Selection;
+use crate::theme::{Theme, cluster as measure};
+use crate::views::groups::lag_ink;
 
 /// Partitions whose leaders are looked for: the others' are the same few brokers.
 const OWNED: usize = 1_000;

@@ -4,22 +4,22 @@ use egui::{
     Align, CornerRadius, Layout as Place, Rect, Role, Sense, Stroke, StrokeKind, Ui, UiBuilder,
     WidgetInfo, vec2,
 };
+use klar_base::ids::Time;
+use klar_inspect::{BrokerSnapshot, BrokerState, ClusterSnapshot};
 
 use super::card::Card;
 use super::rows::Row;
 use super::state_mark;
-use crate::app::actions::faults::perform;
-use crate::app::inspector::remote::state_ink;
-use crate::app::query::faults;
-use crate::app::query::replicas::{ReplicaRole, ended_at, is_up, state_word};
-use crate::app::query::reported;
-use crate::app::query::words;
-use crate::app::scene::Scene;
-use crate::app::state::Selection;
-use crate::app::theme::{self, Theme, cluster as measure, radius, size, space};
-use crate::app::{format, widgets};
-use crate::ids::Time;
-use crate::inspect::{BrokerSnapshot, BrokerState, ClusterSnapshot};
+use crate::actions::faults::perform;
+use crate::inspector::remote::state_ink;
+use crate::query::faults;
+use crate::query::replicas::{ReplicaRole, ended_at, is_up, state_word};
+use crate::query::reported;
+use crate::query::words;
+use crate::scene::Scene;
+use crate::state::Selection;
+use crate::theme::{self, Theme, cluster as measure, radius, size, space};
+use crate::{format, widgets};
 
 impl Card<'_> {
     /// Draws it and takes clicks on it.

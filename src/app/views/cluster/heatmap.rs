@@ -7,19 +7,19 @@
 use egui::{
     EventFilter, Key, Modifiers, Rect, Response, Role, Sense, Ui, Vec2, WidgetInfo, pos2, vec2,
 };
+use klar_inspect::BrokerSnapshot;
 
 use super::card::Card;
 use super::layout::heatmap_body;
 use super::rows::Row;
 use super::tiles::{Grid, beside};
-use crate::app::input::{dropping, focus};
-use crate::app::query::replicas::ReplicaRole;
-use crate::app::scene::Scene;
-use crate::app::state::Selection;
-use crate::app::theme::{self, Theme, cluster as measure, size};
-use crate::app::widgets::lane::{Form, HEAT_LEVELS, Ink, Quad};
-use crate::app::{format, widgets};
-use crate::inspect::BrokerSnapshot;
+use crate::input::{dropping, focus};
+use crate::query::replicas::ReplicaRole;
+use crate::scene::Scene;
+use crate::state::Selection;
+use crate::theme::{self, Theme, cluster as measure, size};
+use crate::widgets::lane::{Form, HEAT_LEVELS, Ink, Quad};
+use crate::{format, widgets};
 
 /// Replicas that are not well which a card's text alternative names one by one.
 const DESCRIBED: usize = 24;

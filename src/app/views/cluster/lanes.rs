@@ -6,15 +6,15 @@
 use std::sync::Arc;
 
 use egui::{Rect, pos2, vec2};
+use klar_base::ids::Offset;
+use klar_inspect::{GroupSnapshot, Lane, LaneFocus, PartitionSnapshot};
 
 use super::rows::Row;
-use crate::app::query::keys::RecordKeys;
-use crate::app::query::replicas::ReplicaRole;
-use crate::app::theme::{cluster as measure, lane as lane_measure, size, space};
-use crate::app::widgets::lane::{Form, Ink, Metrics, Quad};
-use crate::app::widgets::lane_cells::{cell_form, cell_ink};
-use crate::ids::Offset;
-use crate::inspect::{GroupSnapshot, Lane, LaneFocus, PartitionSnapshot};
+use crate::query::keys::RecordKeys;
+use crate::query::replicas::ReplicaRole;
+use crate::theme::{cluster as measure, lane as lane_measure, size, space};
+use crate::widgets::lane::{Form, Ink, Metrics, Quad};
+use crate::widgets::lane_cells::{cell_form, cell_ink};
 
 /// Groups whose flags are looked for.
 const FLAGS: usize = 12;

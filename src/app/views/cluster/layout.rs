@@ -3,7 +3,7 @@
 use egui::{Rect, Vec2, pos2, vec2};
 
 use super::tiles::Grid;
-use crate::app::theme::{cluster as measure, space};
+use crate::theme::{cluster as measure, space};
 
 /// Brokers that stand one below the other; more stand in two columns.
 const STACKED: usize = 4;

@@ -6,11 +6,11 @@ use super::layout::Detail;
 use super::tiles::Grid;
 use super::wires::request_ink;
 use super::{heatmap, lanes};
-use crate::app::format;
-use crate::app::query::replicas::ReplicaRole;
-use crate::app::theme::{self, Theme, cluster as measure, space};
-use crate::app::widgets::lane_paint::{self, Mark};
-use crate::app::widgets::{small, small_term};
+use crate::format;
+use crate::query::replicas::ReplicaRole;
+use crate::theme::{self, Theme, cluster as measure, space};
+use crate::widgets::lane_paint::{self, Mark};
+use crate::widgets::{small, small_term};
 
 /// What the number in a card's head means.
 const FULL: &str = "+ more than have room: filter by topic";

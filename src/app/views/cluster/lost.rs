@@ -5,14 +5,14 @@
 //! left.
 
 use egui::{Align2, Rect, Role, Sense, Ui, WidgetInfo, pos2, vec2};
+use klar_inspect::faults::Lost;
 
 use super::lanes::Parts;
 use super::rows::Row;
-use crate::app::query::replicas::ReplicaRole;
-use crate::app::theme::{self, Theme, lane as measure, radius, space};
-use crate::app::widgets;
-use crate::app::widgets::lane::{Form, Ink, Quad};
-use crate::inspect::faults::Lost;
+use crate::query::replicas::ReplicaRole;
+use crate::theme::{self, Theme, lane as measure, radius, space};
+use crate::widgets;
+use crate::widgets::lane::{Form, Ink, Quad};
 
 /// Points of the mark above a bar.
 const MARK: f32 = 2.0;

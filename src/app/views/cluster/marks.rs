@@ -4,19 +4,19 @@
 use std::collections::BTreeMap;
 
 use egui::{CornerRadius, Rect, Role, Sense, Stroke, StrokeKind, Ui, WidgetInfo, pos2, vec2};
+use klar_base::ids::BrokerId;
+use klar_inspect::{ClusterSnapshot, EventKind, PartitionSnapshot, TopicSnapshot};
+use klar_source::lessons::Phase;
 
 use super::ends::id_of;
 use super::layout::{Detail, Layout, card_body};
 use super::rows::Row;
-use crate::app::format;
-use crate::app::query::replicas::{is_up, min_in_sync};
-use crate::app::scene::Scene;
-use crate::app::state::Selection;
-use crate::app::state::lessons::Course;
-use crate::app::theme::{self, Theme, radius, size, space};
-use crate::ids::BrokerId;
-use crate::inspect::{ClusterSnapshot, EventKind, PartitionSnapshot, TopicSnapshot};
-use crate::lessons::Phase;
+use crate::format;
+use crate::query::replicas::{is_up, min_in_sync};
+use crate::scene::Scene;
+use crate::state::Selection;
+use crate::state::lessons::Course;
+use crate::theme::{self, Theme, radius, size, space};
 
 /// The widest that words beside a ring become before they wrap, and the least room worth them.
 const WORDS: f32 = 132.0;

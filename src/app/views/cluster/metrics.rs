@@ -3,10 +3,10 @@
 
 use egui::{Color32, Role, Sense, Ui, WidgetInfo, vec2};
 
-use crate::app::history::metrics::{Metric, Metrics, Sign};
-use crate::app::scene::Scene;
-use crate::app::theme::{self, Theme, cluster as measure, space};
-use crate::app::widgets;
+use crate::history::metrics::{Metric, Metrics, Sign};
+use crate::scene::Scene;
+use crate::theme::{self, Theme, cluster as measure, space};
+use crate::widgets;
 
 pub fn draw(ui: &mut Ui, scene: &Scene<'_>) {
     if scene.picture.brokers.len() < 2 {

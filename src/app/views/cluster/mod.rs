@@ -6,20 +6,20 @@
 use std::collections::BTreeMap;
 
 use egui::{Align, Layout as Place, Rect, ScrollArea, Sense, Ui, UiBuilder, vec2};
+use klar_base::ids::BrokerId;
+use klar_inspect::{BrokerSnapshot, Command};
 
 use super::View;
 use super::topics::stepped;
-use crate::app::format;
-use crate::app::input::steady;
-use crate::app::query::nothing::filtered;
-use crate::app::query::replicas::ReplicaRole;
-use crate::app::query::reported;
-use crate::app::scene::Scene;
-use crate::app::state::{Dialog, Selection, ViewKey};
-use crate::app::theme::{self, Theme, cluster as measure, size, space};
-use crate::app::widgets::{self, lane_paint};
-use crate::ids::BrokerId;
-use crate::inspect::{BrokerSnapshot, Command};
+use crate::format;
+use crate::input::steady;
+use crate::query::nothing::filtered;
+use crate::query::replicas::ReplicaRole;
+use crate::query::reported;
+use crate::scene::Scene;
+use crate::state::{Dialog, Selection, ViewKey};
+use crate::theme::{self, Theme, cluster as measure, size, space};
+use crate::widgets::{self, lane_paint};
 
 mod broker_page;
 mod card;
@@ -331,7 +331,7 @@ fn look_at(scene: &mut Scene<'_>, rows: &BTreeMap<BrokerId, Vec<Row<'_>>>, layou
     let Some(card) = layout.cards.first() else {
         return;
     };
-    let count = (card.width() / crate::app::theme::lane::CELL) as i64;
+    let count = (card.width() / crate::theme::lane::CELL) as i64;
     let mut topics: BTreeMap<&str, BTreeMap<_, _>> = BTreeMap::new();
     for row in rows.values().flatten() {
         let partitions = topics.entry(row.topic).or_default();

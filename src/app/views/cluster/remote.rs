@@ -1,21 +1,21 @@
 //! The Cluster view of a remote cluster: the map of replicas where it fits, and tables for any size.
 
 use egui::Ui;
+use klar_inspect::{BrokerSnapshot, Fact, PartitionSnapshot, QuorumReplica};
 
 use super::Cluster;
-use crate::app::format;
-use crate::app::inspector::remote::state_ink;
-use crate::app::query::census::Tally;
-use crate::app::query::moves::is_moving;
-use crate::app::query::nothing::filtered;
-use crate::app::query::replicas::is_thin;
-use crate::app::query::reported::{self, or_dash};
-use crate::app::scene::Scene;
-use crate::app::state::{ClusterTab, Selection};
-use crate::app::theme::{Theme, space};
-use crate::app::views::partitions::{self, About, Place};
-use crate::app::widgets::{self, Cell, Column};
-use crate::inspect::{BrokerSnapshot, Fact, PartitionSnapshot, QuorumReplica};
+use crate::format;
+use crate::inspector::remote::state_ink;
+use crate::query::census::Tally;
+use crate::query::moves::is_moving;
+use crate::query::nothing::filtered;
+use crate::query::replicas::is_thin;
+use crate::query::reported::{self, or_dash};
+use crate::scene::Scene;
+use crate::state::{ClusterTab, Selection};
+use crate::theme::{Theme, space};
+use crate::views::partitions::{self, About, Place};
+use crate::widgets::{self, Cell, Column};
 
 /// The map draws at most this many brokers and replicas.
 const MAP_BROKERS: usize = 10;

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::app::format::{duration_ms, signed};
-use crate::app::query::moves::Progress;
-use crate::app::query::replicas::{ReplicaRole, behind, factor, is_thin, min_in_sync};
-use crate::app::query::reported;
-use crate::ids::{BrokerId, Offset};
-use crate::inspect::{PartitionSnapshot, ReplicaSnapshot, TopicSnapshot};
+use klar_base::ids::{BrokerId, Offset};
+use klar_inspect::{PartitionSnapshot, ReplicaSnapshot, TopicSnapshot};
+
+use crate::format::{duration_ms, signed};
+use crate::query::moves::Progress;
+use crate::query::replicas::{ReplicaRole, behind, factor, is_thin, min_in_sync};
+use crate::query::reported;
 
 /// Milliseconds a follower must have been behind before that is worth a warning: while records arrive, each is behind for a
 /// moment.
@@ -255,13 +256,14 @@ fn by(lacks: i64) -> String {
 
 #[cfg(test)]
 mod tests {
+    use klar_base::ids::LeaderEpoch;
+    use klar_inspect::ReplicaState;
+
     use super::*;
-    use crate::ids::LeaderEpoch;
-    use crate::inspect::ReplicaState;
 
     fn partition(log_end: i64, epochs: &[(i32, i64)]) -> PartitionSnapshot {
         PartitionSnapshot {
-            index: crate::ids::PartitionIndex(1),
+            index: klar_base::ids::PartitionIndex(1),
             leader: Some(BrokerId(1)),
             leader_epoch: LeaderEpoch(5),
             isr: vec![BrokerId(1), BrokerId(2)],

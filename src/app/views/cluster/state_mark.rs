@@ -1,9 +1,9 @@
 //! A broker's state as a small sign: each state has its own shape.
 
 use egui::{Painter, Rect, Stroke, pos2};
+use klar_inspect::BrokerState;
 
-use crate::app::theme::{Theme, size};
-use crate::inspect::BrokerState;
+use crate::theme::{Theme, size};
 
 /// A disc runs, two bars are paused, a cross is dead, a square is stopped, a ring starts or is fenced.
 pub fn paint(painter: &Painter, rect: Rect, state: &BrokerState, fenced: bool, theme: &Theme) {

@@ -3,7 +3,7 @@
 
 use egui::{Pos2, Rect, Vec2, pos2, vec2};
 
-use crate::app::theme::{cluster as measure, space};
+use crate::theme::{cluster as measure, space};
 
 /// How tiles are laid out inside every card. Tiles go down the columns.
 #[derive(Debug, Clone, Copy, PartialEq)]

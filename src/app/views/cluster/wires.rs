@@ -8,14 +8,14 @@ use egui::{
 
 use super::curve::Curve;
 use super::layout::Layout;
-use crate::app::actions::faults::perform;
-use crate::app::format;
-use crate::app::history::flights::Flight;
-use crate::app::query::faults;
-use crate::app::query::links::{Flow, Link, Look, flows};
-use crate::app::scene::Scene;
-use crate::app::state::Selection;
-use crate::app::theme::{self, Theme, cluster as measure, size, space};
+use crate::actions::faults::perform;
+use crate::format;
+use crate::history::flights::Flight;
+use crate::query::faults;
+use crate::query::links::{Flow, Link, Look, flows};
+use crate::scene::Scene;
+use crate::state::Selection;
+use crate::theme::{self, Theme, cluster as measure, size, space};
 
 /// From one request on a link to the next.
 const APART: f32 = 0.055;
@@ -136,7 +136,7 @@ fn answer(
     if response.clicked() {
         scene.state.select(Selection::Link(link.a, link.b));
     }
-    crate::app::widgets::focus_ring(ui, &response, middle);
+    crate::widgets::focus_ring(ui, &response, middle);
 }
 
 fn color(look: Look, theme: &Theme) -> Color32 {
@@ -251,7 +251,7 @@ fn heal(ui: &Ui, scene: &mut Scene<'_>, link: &Link, below: Pos2) {
     let round = f32::from(theme::radius::CONTROL);
     painter.rect(rect, round, ground, theme.hairline(), StrokeKind::Inside);
     painter.galley(rect.center() - galley.size() / 2.0, galley, theme.accent);
-    crate::app::widgets::focus_ring(ui, &button, rect);
+    crate::widgets::focus_ring(ui, &button, rect);
     if button.clicked() {
         perform(scene, &offer);
     }

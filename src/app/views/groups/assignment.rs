@@ -3,18 +3,18 @@
 use std::sync::Arc;
 
 use egui::Ui;
+use klar_inspect::{GroupLag, GroupSnapshot};
 
 use super::{lag_chart, matrix};
-use crate::app::actions::help;
-use crate::app::query::groups::{idle_sentence, member_names, partitions};
-use crate::app::query::nothing::{Help, Nothing, all_read, no_offsets};
-use crate::app::query::reported;
-use crate::app::scene::Scene;
-use crate::app::state::Selection;
-use crate::app::theme::{group as measure, space};
-use crate::app::views::topics::stepped;
-use crate::app::widgets;
-use crate::inspect::{GroupLag, GroupSnapshot};
+use crate::actions::help;
+use crate::query::groups::{idle_sentence, member_names, partitions};
+use crate::query::nothing::{Help, Nothing, all_read, no_offsets};
+use crate::query::reported;
+use crate::scene::Scene;
+use crate::state::Selection;
+use crate::theme::{group as measure, space};
+use crate::views::topics::stepped;
+use crate::widgets;
 
 /// The most of the tab's height that members take.
 const MEMBERS_SHARE: f32 = 0.62;

@@ -7,15 +7,15 @@ use egui::{
     Align2, Color32, CornerRadius, Painter, Rect, Role, ScrollArea, Sense, Shape, Stroke, Ui,
     WidgetInfo, pos2, vec2,
 };
+use klar_base::ids::{PartitionIndex, Time};
+use klar_inspect::GroupSnapshot;
 
-use crate::app::format;
-use crate::app::history::{Owned, Rebalance};
-use crate::app::query::groups::{id_end, member_names};
-use crate::app::scene::Scene;
-use crate::app::theme::{self, Theme, group as measure, radius, size, space};
-use crate::app::widgets::{elided, small, small_term};
-use crate::ids::{PartitionIndex, Time};
-use crate::inspect::GroupSnapshot;
+use crate::format;
+use crate::history::{Owned, Rebalance};
+use crate::query::groups::{id_end, member_names};
+use crate::scene::Scene;
+use crate::theme::{self, Theme, group as measure, radius, size, space};
+use crate::widgets::{elided, small, small_term};
 
 /// Width of the partitions' names, points.
 const NAMES: f32 = 132.0;

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 
 use egui::{Color32, Frame, Rect, Role, Sense, Stroke, Ui, WidgetInfo, pos2, vec2};
 use egui_plot::{AxisHints, Line, Plot, PlotPoint, PlotPoints, VLine};
+use klar_base::ids::Time;
+use klar_inspect::{GroupLag, GroupSnapshot};
 
-use crate::app::format;
-use crate::app::history::{GroupHistory, Rebalance};
-use crate::app::scene::Scene;
-use crate::app::theme::{self, Theme, size, space};
-use crate::app::widgets;
-use crate::ids::Time;
-use crate::inspect::{GroupLag, GroupSnapshot};
+use crate::format;
+use crate::history::{GroupHistory, Rebalance};
+use crate::scene::Scene;
+use crate::theme::{self, Theme, size, space};
+use crate::widgets;
 
 /// Curves of their own, as many as there are hues.
 const CURVES: usize = 8;
@@ -164,7 +164,7 @@ fn curves(
     for (lag, color) in ranked.iter().take(own).zip(theme.keys) {
         let samples = history.samples(&group.group, lag.topic, lag.partition);
         let point =
-            |sample: &crate::app::history::Sample| [seconds(now, sample.time), sample.lag as f64];
+            |sample: &crate::history::Sample| [seconds(now, sample.time), sample.lag as f64];
         curves.push(Curve {
             name: format!("{}-{}", lag.topic, lag.partition),
             color,

@@ -6,20 +6,20 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use egui::Ui;
+use klar_inspect::{Fact, GroupSnapshot};
 
-use crate::app::format;
-use crate::app::history::{Sample, Trend};
-use crate::app::query::groups::{kind_word, lag_total, state_words};
-use crate::app::query::nothing::filtered;
-use crate::app::query::reported;
-use crate::app::scene::Scene;
-use crate::app::state::{Dialog, Selection};
-use crate::app::theme::{self, Theme, space};
-use crate::app::views::ordering::OrderedFor;
-use crate::app::views::table::{self, Column};
-use crate::app::views::topics::stepped;
-use crate::app::widgets::{empty, muted, nothing, search_field, small_wrapped, title};
-use crate::inspect::{Fact, GroupSnapshot};
+use crate::format;
+use crate::history::{Sample, Trend};
+use crate::query::groups::{kind_word, lag_total, state_words};
+use crate::query::nothing::filtered;
+use crate::query::reported;
+use crate::scene::Scene;
+use crate::state::{Dialog, Selection};
+use crate::theme::{self, Theme, space};
+use crate::views::ordering::OrderedFor;
+use crate::views::table::{self, Column};
+use crate::views::topics::stepped;
+use crate::widgets::{empty, muted, nothing, search_field, small_wrapped, title};
 
 /// Points of the small curve.
 const CURVE_POINTS: usize = 48;

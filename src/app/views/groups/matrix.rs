@@ -8,16 +8,16 @@ use egui::{
     Align2, Color32, CornerRadius, Rect, Role, ScrollArea, Sense, Stroke, StrokeKind, Ui, Vec2,
     WidgetInfo, pos2, vec2,
 };
+use klar_inspect::{GroupLag, GroupMember, GroupSnapshot};
 
-use crate::app::format;
-use crate::app::history::Trend;
-use crate::app::query::groups::member_facts;
-use crate::app::query::reported;
-use crate::app::scene::Scene;
-use crate::app::state::Selection;
-use crate::app::theme::{self, Theme, group as measure, radius, size, space};
-use crate::app::widgets::{elided, focus_ring};
-use crate::inspect::{GroupLag, GroupMember, GroupSnapshot};
+use crate::format;
+use crate::history::Trend;
+use crate::query::groups::member_facts;
+use crate::query::reported;
+use crate::scene::Scene;
+use crate::state::Selection;
+use crate::theme::{self, Theme, group as measure, radius, size, space};
+use crate::widgets::{elided, focus_ring};
 
 /// Who owns a row: a member, or nobody.
 const NOBODY: &str = "nobody";

@@ -4,13 +4,13 @@
 //! Guarantees: a frame's cost depends on what is visible, not on how many groups or partitions there are.
 
 use egui::Ui;
+use klar_inspect::Fact;
 
 use super::View;
-use crate::app::format;
-use crate::app::query::reported;
-use crate::app::scene::Scene;
-use crate::app::state::ViewKey;
-use crate::inspect::Fact;
+use crate::format;
+use crate::query::reported;
+use crate::scene::Scene;
+use crate::state::ViewKey;
 
 mod assignment;
 mod bands;

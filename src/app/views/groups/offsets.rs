@@ -4,17 +4,17 @@
 use std::sync::Arc;
 
 use egui::Ui;
+use klar_inspect::{GroupLag, GroupMember, GroupSnapshot};
 
-use crate::app::actions::help;
-use crate::app::query::groups::{about_seconds, member_names, partitions};
-use crate::app::query::nothing::no_offsets;
-use crate::app::scene::Scene;
-use crate::app::state::Selection;
-use crate::app::theme::{self, Theme};
-use crate::app::views::table::{self, Column};
-use crate::app::views::topics::stepped;
-use crate::app::{format, widgets};
-use crate::inspect::{GroupLag, GroupMember, GroupSnapshot};
+use crate::actions::help;
+use crate::query::groups::{about_seconds, member_names, partitions};
+use crate::query::nothing::no_offsets;
+use crate::scene::Scene;
+use crate::state::Selection;
+use crate::theme::{self, Theme};
+use crate::views::table::{self, Column};
+use crate::views::topics::stepped;
+use crate::{format, widgets};
 
 const PARTITION: Column = Column::words("partition", 0.0);
 const COMMITTED: Column = Column::numbers("committed", 72.0);

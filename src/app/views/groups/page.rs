@@ -3,18 +3,18 @@
 use std::sync::Arc;
 
 use egui::{Align, Layout, Ui};
+use klar_inspect::{Fact, GroupSnapshot, GroupType};
 
 use super::{assignment, offsets, rebalances};
-use crate::app::actions::groups::selected_offset;
-use crate::app::query::groups::{can_join, facts, rebalance_delay};
-use crate::app::query::reported;
-use crate::app::scene::Scene;
-use crate::app::state::{Dialog, GroupTab};
-use crate::app::theme::{self, Theme, space};
-use crate::app::widgets::{
+use crate::actions::groups::selected_offset;
+use crate::query::groups::{can_join, facts, rebalance_delay};
+use crate::query::reported;
+use crate::scene::Scene;
+use crate::state::{Dialog, GroupTab};
+use crate::theme::{self, Theme, space};
+use crate::widgets::{
     badge, button, danger_button, elided, empty, primary_button, small_wrapped, tabs, unless,
 };
-use crate::inspect::{Fact, GroupSnapshot, GroupType};
 
 /// Kafka's own delay of a group's first rebalance, milliseconds.
 const KAFKA_DELAY_MS: &str = "3000";

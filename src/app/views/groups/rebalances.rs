@@ -3,17 +3,17 @@
 use std::sync::Arc;
 
 use egui::Ui;
+use klar_inspect::GroupSnapshot;
 
 use super::bands;
-use crate::app::format;
-use crate::app::history::Rebalance;
-use crate::app::query::groups::can_join;
-use crate::app::query::reported;
-use crate::app::scene::Scene;
-use crate::app::theme::{self, Theme, space};
-use crate::app::views::table::{self, Column};
-use crate::app::widgets;
-use crate::inspect::GroupSnapshot;
+use crate::format;
+use crate::history::Rebalance;
+use crate::query::groups::can_join;
+use crate::query::reported;
+use crate::scene::Scene;
+use crate::theme::{self, Theme, space};
+use crate::views::table::{self, Column};
+use crate::widgets;
 
 /// The most of the tab's height that bands take.
 const BANDS_SHARE: f32 = 0.6;

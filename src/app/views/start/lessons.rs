@@ -3,10 +3,10 @@
 use egui::{CornerRadius, Pos2, Rect, Role, Sense, Stroke, StrokeKind, Ui, WidgetInfo, pos2, vec2};
 
 use super::{ROW_FROM, card, draw_emblem, emblem_size};
-use crate::app::scene::Scene;
-use crate::app::state::lessons::ALL;
-use crate::app::theme::{self, Theme, radius, size, space};
-use crate::app::{format, widgets};
+use crate::scene::Scene;
+use crate::state::lessons::ALL;
+use crate::theme::{self, Theme, radius, size, space};
+use crate::{format, widgets};
 
 /// Height of a lesson's row.
 const ROW: f32 = 58.0;

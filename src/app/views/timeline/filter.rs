@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use egui::{ComboBox, Role, Ui, WidgetInfo};
+use klar_inspect::{ClusterSnapshot, EventFilter, EventGroup, EventSubject};
 
 use super::Shown;
-use crate::app::query::reported;
-use crate::app::scene::Scene;
-use crate::app::theme::{size, space};
-use crate::app::{format, widgets};
-use crate::inspect::{ClusterSnapshot, EventFilter, EventGroup, EventSubject};
+use crate::query::reported;
+use crate::scene::Scene;
+use crate::theme::{size, space};
+use crate::{format, widgets};
 
 /// Things events are about that are listed at most.
 const SUBJECTS: usize = 200;

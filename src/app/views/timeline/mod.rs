@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use egui::{Align, CornerRadius, Layout, Rect, Role, Sense, Ui, WidgetInfo, pos2, vec2};
+use klar_base::ids::Time;
+use klar_inspect::{ClusterSnapshot, Event, EventFilter, EventGroup, Severity};
 
 use super::View;
-use crate::app::query::internal;
-use crate::app::scene::Scene;
-use crate::app::state::{Dialog, Selection, ViewKey};
-use crate::app::theme::{self, Theme, radius, size, space};
-use crate::app::{format, widgets};
-use crate::ids::Time;
-use crate::inspect::{ClusterSnapshot, Event, EventFilter, EventGroup, Severity};
+use crate::query::internal;
+use crate::scene::Scene;
+use crate::state::{Dialog, Selection, ViewKey};
+use crate::theme::{self, Theme, radius, size, space};
+use crate::{format, widgets};
 
 mod filter;
 

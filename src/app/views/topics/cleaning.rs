@@ -2,14 +2,14 @@
 //! through next, and which it may not touch yet.
 
 use egui::{Align, CornerRadius, Layout, Rect, Role, Sense, Ui, WidgetInfo, pos2, vec2};
+use klar_inspect::{CleaningSnapshot, PartitionSnapshot, TopicSnapshot};
 
-use crate::app::format;
-use crate::app::query::cleaning::{dirty_share, held_back, last_run, least_dirty, percent};
-use crate::app::scene::Scene;
-use crate::app::state::Dialog;
-use crate::app::theme::{self, Theme, radius, size, space};
-use crate::app::widgets::{button, elided, key_mark, small_term};
-use crate::inspect::{CleaningSnapshot, PartitionSnapshot, TopicSnapshot};
+use crate::format;
+use crate::query::cleaning::{dirty_share, held_back, last_run, least_dirty, percent};
+use crate::scene::Scene;
+use crate::state::Dialog;
+use crate::theme::{self, Theme, radius, size, space};
+use crate::widgets::{button, elided, key_mark, small_term};
 
 /// What the bar is drawn from: bytes of the three parts, which lie one after the other in the log.
 struct Parts {

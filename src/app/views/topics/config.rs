@@ -4,16 +4,16 @@ use std::sync::Arc;
 
 use egui::text::CCursorRange;
 use egui::{Key, ScrollArea, TextEdit, Ui, vec2};
+use klar_inspect::{Command, ConfigValue, Fact, TopicSnapshot};
 
-use crate::app::format;
-use crate::app::query::reported;
-use crate::app::scene::Scene;
-use crate::app::theme::{self, Theme, size, space};
-use crate::app::widgets::{
+use crate::format;
+use crate::query::reported;
+use crate::scene::Scene;
+use crate::theme::{self, Theme, size, space};
+use crate::widgets::{
     button, divider, empty, link, mono, name_cell, primary_button, search_field, small, text_field,
     unless,
 };
-use crate::inspect::{Command, ConfigValue, Fact, TopicSnapshot};
 
 /// The filter and the setting being changed.
 #[derive(Default)]

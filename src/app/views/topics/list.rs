@@ -6,22 +6,22 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 
 use egui::Ui;
+use klar_base::ids::TopicId;
+use klar_inspect::TopicSnapshot;
 
-use crate::app::actions::transfers::can_import;
-use crate::app::format;
-use crate::app::query::nothing as reasons;
-use crate::app::query::replicas::{Ills, summary};
-use crate::app::query::reported;
-use crate::app::scene::Scene;
-use crate::app::state::{Dialog, Selection};
-use crate::app::theme::{self, Theme, space};
-use crate::app::views::ordering::OrderedFor;
-use crate::app::views::table::{self, Column};
-use crate::app::widgets::{
+use crate::actions::transfers::can_import;
+use crate::format;
+use crate::query::nothing as reasons;
+use crate::query::replicas::{Ills, summary};
+use crate::query::reported;
+use crate::scene::Scene;
+use crate::state::{Dialog, Selection};
+use crate::theme::{self, Theme, space};
+use crate::views::ordering::OrderedFor;
+use crate::views::table::{self, Column};
+use crate::widgets::{
     button, empty, muted, nothing, primary_button, search_field, small_wrapped, title, unless,
 };
-use crate::ids::TopicId;
-use crate::inspect::TopicSnapshot;
 
 /// The last only where there are several brokers.
 static COLUMNS: [Column; 8] = [

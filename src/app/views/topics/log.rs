@@ -7,21 +7,21 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use egui::{Rect, Response, Role, Sense, Ui, WidgetInfo, pos2};
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_inspect::{Fact, TopicSnapshot};
 
 use super::{log_legend, log_tooltip, log_transactions};
-use crate::app::format;
-use crate::app::query::reported;
-use crate::app::query::transactions::has_some;
-use crate::app::scene::Scene;
-use crate::app::state::{LaneMove, Selection};
-use crate::app::theme::{Theme, size, space};
-use crate::app::widgets::lane::{self, Detail, Metrics, Plan, Row};
-use crate::app::widgets::lane_spans::Transactions;
-use crate::app::widgets::lane_view::{Align, Bounds, Viewport};
-use crate::app::widgets::{button, empty, lane_flags, lane_lost, small};
-use crate::app::widgets::{lane_paint, small_wrapped};
-use crate::ids::{Offset, PartitionIndex};
-use crate::inspect::{Fact, TopicSnapshot};
+use crate::format;
+use crate::query::reported;
+use crate::query::transactions::has_some;
+use crate::scene::Scene;
+use crate::state::{LaneMove, Selection};
+use crate::theme::{Theme, size, space};
+use crate::widgets::lane::{self, Detail, Metrics, Plan, Row};
+use crate::widgets::lane_spans::Transactions;
+use crate::widgets::lane_view::{Align, Bounds, Viewport};
+use crate::widgets::{button, empty, lane_flags, lane_lost, small};
+use crate::widgets::{lane_paint, small_wrapped};
 
 /// How much one point of scrolling zooms.
 const ZOOM_A_POINT: f32 = 0.005;
@@ -41,7 +41,7 @@ pub struct LogTab {
     /// What came in before, per partition, for the heatmap.
     counted: BTreeMap<i32, u64>,
     heat: BTreeMap<i32, f32>,
-    heat_since: crate::ids::Time,
+    heat_since: klar_base::ids::Time,
     /// The topic has transactions. Once seen, their place is kept: lanes must not jump as they come and go.
     has_transactions: bool,
 }
@@ -55,7 +55,7 @@ impl Default for LogTab {
             revealed: None,
             counted: BTreeMap::new(),
             heat: BTreeMap::new(),
-            heat_since: crate::ids::Time(0),
+            heat_since: klar_base::ids::Time(0),
             has_transactions: false,
         }
     }
@@ -286,7 +286,7 @@ impl LogTab {
     }
 
     /// How busy each partition is compared with the busiest, measured about once a second.
-    fn warm(&mut self, now: crate::ids::Time, topic: &TopicSnapshot) {
+    fn warm(&mut self, now: klar_base::ids::Time, topic: &TopicSnapshot) {
         const MEASURE_EVERY_US: u64 = 1_000_000;
         if !self.counted.is_empty() && now.since_us(self.heat_since) < MEASURE_EVERY_US {
             return;

@@ -1,15 +1,15 @@
 //! What the shapes in the log lanes mean.
 
 use egui::{Sense, Ui};
+use klar_inspect::TopicSnapshot;
+use klar_inspect::TransactionOutcome::{Aborted, Committed, Open};
 
-use crate::app::query::isolation::SeenBy;
-use crate::app::query::replicas::ReplicaRole;
-use crate::app::theme::{self, Theme, space};
-use crate::app::widgets::lane::Detail;
-use crate::app::widgets::lane_paint::{self, Mark};
-use crate::app::widgets::{small, small_term};
-use crate::inspect::TopicSnapshot;
-use crate::inspect::TransactionOutcome::{Aborted, Committed, Open};
+use crate::query::isolation::SeenBy;
+use crate::query::replicas::ReplicaRole;
+use crate::theme::{self, Theme, space};
+use crate::widgets::lane::Detail;
+use crate::widgets::lane_paint::{self, Mark};
+use crate::widgets::{small, small_term};
 
 /// Of compacted topics.
 const OBSOLETE: (Mark, &str) = (Mark::Obsolete, "≈ will be removed");

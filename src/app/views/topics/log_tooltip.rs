@@ -2,16 +2,16 @@
 //! partition where there is no record.
 
 use egui::Ui;
+use klar_base::ids::Offset;
+use klar_inspect::{CellKind, Lane, PartitionSnapshot, TopicSnapshot};
 
-use crate::app::format;
-use crate::app::query::cleaning::{is_compacted, obsolete};
-use crate::app::query::keys::RecordKey;
-use crate::app::query::replicas::ReplicaRole;
-use crate::app::query::reported;
-use crate::app::widgets::lane::Hit;
-use crate::app::widgets::{heading, small};
-use crate::ids::Offset;
-use crate::inspect::{CellKind, Lane, PartitionSnapshot, TopicSnapshot};
+use crate::format;
+use crate::query::cleaning::{is_compacted, obsolete};
+use crate::query::keys::RecordKey;
+use crate::query::replicas::ReplicaRole;
+use crate::query::reported;
+use crate::widgets::lane::Hit;
+use crate::widgets::{heading, small};
 
 /// What lies under the pointer, in a few lines.
 pub fn draw(

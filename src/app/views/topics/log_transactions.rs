@@ -1,20 +1,20 @@
 //! Transactions in the log lanes: what is drawn of them, what a click selects, and what is said under the pointer.
 
 use egui::{Response, Ui};
-
-use crate::app::format;
-use crate::app::query::isolation::{self, Given, Kept, Reader};
-use crate::app::query::transactions::{self, Producers, holder, outcome_word, records};
-use crate::app::scene::Scene;
-use crate::app::state::Selection;
-use crate::app::widgets::lane::Extra;
-use crate::app::widgets::lane_spans::{READERS, Transactions};
-use crate::app::widgets::{heading, small, small_wrapped};
-use crate::ids::{Offset, PartitionIndex, ProducerId};
-use crate::inspect::{
+use klar_base::ids::{Offset, PartitionIndex, ProducerId};
+use klar_inspect::{
     ClusterSnapshot, Isolation, Lane, PartitionSnapshot, TopicSnapshot, TransactionOutcome,
     TransactionSpan,
 };
+
+use crate::format;
+use crate::query::isolation::{self, Given, Kept, Reader};
+use crate::query::transactions::{self, Producers, holder, outcome_word, records};
+use crate::scene::Scene;
+use crate::state::Selection;
+use crate::widgets::lane::Extra;
+use crate::widgets::lane_spans::{READERS, Transactions};
+use crate::widgets::{heading, small, small_wrapped};
 
 /// What the lanes of a topic show of transactions.
 pub fn shown<'a>(scene: &Scene<'_>, picture: &'a ClusterSnapshot, topic: &str) -> Transactions<'a> {

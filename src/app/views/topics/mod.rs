@@ -4,12 +4,11 @@
 //! are. Asks pictures only for the records that are drawn.
 
 use egui::Ui;
-
 pub use page::stepped;
 
 use super::View;
-use crate::app::scene::Scene;
-use crate::app::state::ViewKey;
+use crate::scene::Scene;
+use crate::state::ViewKey;
 
 mod cleaning;
 mod config;
@@ -50,7 +49,7 @@ impl View for Topics {
         } else {
             scene.census().topics
         };
-        crate::app::format::count(shown as u64)
+        crate::format::count(shown as u64)
     }
 
     fn draw(&mut self, ui: &mut Ui, scene: &mut Scene<'_>) {

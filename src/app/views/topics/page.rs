@@ -3,27 +3,27 @@
 use std::sync::Arc;
 
 use egui::{Align, Layout, Ui};
+use klar_inspect::{ClusterSnapshot, Command, TopicSnapshot};
 
 use super::config::ConfigTab;
 use super::log::LogTab;
 use super::records::RecordsTab;
 use super::segments::SegmentsTab;
 use super::{seen_by, transactions};
-use crate::app::actions::copying::{SLICE, can_copy};
-use crate::app::actions::transfers::{can_export, can_import};
-use crate::app::format;
-use crate::app::input::dropping::takes_files;
-use crate::app::query::cleaning::{dirtiest, is_compacted, is_deleting, percent};
-use crate::app::query::transactions::settled_in;
-use crate::app::scene::Scene;
-use crate::app::state::{CopyStart, Dialog, Selection, TopicTab};
-use crate::app::theme::{self, Theme, space};
-use crate::app::views::partitions::{self, About};
-use crate::app::widgets::{
+use crate::actions::copying::{SLICE, can_copy};
+use crate::actions::transfers::{can_export, can_import};
+use crate::format;
+use crate::input::dropping::takes_files;
+use crate::query::cleaning::{dirtiest, is_compacted, is_deleting, percent};
+use crate::query::transactions::settled_in;
+use crate::scene::Scene;
+use crate::state::{CopyStart, Dialog, Selection, TopicTab};
+use crate::theme::{self, Theme, space};
+use crate::views::partitions::{self, About};
+use crate::widgets::{
     button, danger_button, elided, fitting, key_legend, muted, primary_button, small_wrapped, tabs,
     unless,
 };
-use crate::inspect::{ClusterSnapshot, Command, TopicSnapshot};
 
 /// Part of the line beside the tabs that the legend of keys may take.
 const LEGEND_SHARE: f32 = 0.6;
@@ -305,9 +305,10 @@ fn actions(ui: &mut Ui, scene: &mut Scene<'_>, topic: &TopicSnapshot) {
 
 #[cfg(test)]
 mod tests {
+    use klar_base::ids::{Offset, PartitionIndex};
+    use klar_inspect::{Cell, CellKind, Lane, PartitionSnapshot};
+
     use super::*;
-    use crate::ids::{Offset, PartitionIndex};
-    use crate::inspect::{Cell, CellKind, Lane, PartitionSnapshot};
 
     #[test]
     fn keys_that_another_partitioner_placed_are_noticed() {
@@ -324,7 +325,7 @@ mod tests {
             to: Offset(1),
             cells: vec![Cell {
                 offset: Offset(0),
-                key_hash: Some(crate::ids::murmur2(b"abc")),
+                key_hash: Some(klar_base::ids::murmur2(b"abc")),
                 bytes: 3,
                 kind: CellKind::Record,
             }],

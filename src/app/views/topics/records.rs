@@ -6,27 +6,27 @@
 use std::sync::Arc;
 
 use egui::{ComboBox, Ui};
+use klar_base::ids::{Offset, PartitionIndex, Time};
+use klar_inspect::{
+    Browse, BrowseFrom, BrowseQuery, BrowseRow, BrowseState, Command, TopicSnapshot,
+};
 
 use super::page::stepped;
-use crate::app::actions::help;
-use crate::app::actions::past::back_to_now;
-use crate::app::actions::transfers::can_export;
-use crate::app::format;
-use crate::app::forms::records::{progress, query};
-use crate::app::query::keys::{RecordKeys, Shade};
-use crate::app::query::nothing::{Help, no_records};
-use crate::app::query::record_text::preview;
-use crate::app::query::reported;
-use crate::app::scene::Scene;
-use crate::app::state::{BrowseStart, Dialog, RecordsChoices, Selection};
-use crate::app::theme::{self, Theme, size, space};
-use crate::app::views::table::{self, Column};
-use crate::app::widgets::{
+use crate::actions::help;
+use crate::actions::past::back_to_now;
+use crate::actions::transfers::can_export;
+use crate::format;
+use crate::forms::records::{progress, query};
+use crate::query::keys::{RecordKeys, Shade};
+use crate::query::nothing::{Help, no_records};
+use crate::query::record_text::preview;
+use crate::query::reported;
+use crate::scene::Scene;
+use crate::state::{BrowseStart, Dialog, RecordsChoices, Selection};
+use crate::theme::{self, Theme, size, space};
+use crate::views::table::{self, Column};
+use crate::widgets::{
     button, choices, empty, lane_paint, muted, nothing, paragraph, search_field, text_field,
-};
-use crate::ids::{Offset, PartitionIndex, Time};
-use crate::inspect::{
-    Browse, BrowseFrom, BrowseQuery, BrowseRow, BrowseState, Command, TopicSnapshot,
 };
 
 /// Microseconds the filter must rest before it is searched for.

@@ -2,10 +2,10 @@
 
 use egui::{ComboBox, RichText, Role, Ui, WidgetInfo};
 
-use crate::app::query::isolation::SeenBy;
-use crate::app::scene::Scene;
-use crate::app::theme::{self, lane, space};
-use crate::app::widgets::{small_choice, small_term};
+use crate::query::isolation::SeenBy;
+use crate::scene::Scene;
+use crate::theme::{self, lane, space};
+use crate::widgets::{small_choice, small_term};
 
 /// Draws the choice from the right: beside each other where there is room, else as a list.
 pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, topic: &str) {

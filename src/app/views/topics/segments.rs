@@ -4,20 +4,20 @@
 use std::sync::Arc;
 
 use egui::{Rect, Role, Sense, Ui, WidgetInfo, pos2, vec2};
-
-use super::cleaning;
-use super::page::stepped;
-use crate::app::format;
-use crate::app::scene::Scene;
-use crate::app::state::{Selection, TopicTab};
-use crate::app::theme::{self, Theme, size, space};
-use crate::app::views::table::{self, Cells, Column};
-use crate::app::widgets::{choices, empty, heading, muted, small};
-use crate::ids::{Offset, PartitionIndex, Time};
-use crate::inspect::{
+use klar_base::ids::{Offset, PartitionIndex, Time};
+use klar_inspect::{
     BatchDetail, PartitionSnapshot, SEGMENT_BATCHES, SegmentDetail, SegmentFocus, SegmentSnapshot,
     TopicSnapshot,
 };
+
+use super::cleaning;
+use super::page::stepped;
+use crate::format;
+use crate::scene::Scene;
+use crate::state::{Selection, TopicTab};
+use crate::theme::{self, Theme, size, space};
+use crate::views::table::{self, Cells, Column};
+use crate::widgets::{choices, empty, heading, muted, small};
 
 const SEGMENTS: [Column; 7] = [
     Column::words("file", 0.0),
@@ -217,8 +217,7 @@ impl SegmentsTab {
             if self.part != Part::Batches {
                 return;
             }
-            if from > segment.base_offset
-                && crate::app::widgets::button(ui, "From the start").clicked()
+            if from > segment.base_offset && crate::widgets::button(ui, "From the start").clicked()
             {
                 self.from = None;
             }
@@ -226,7 +225,7 @@ impl SegmentsTab {
                 let next = detail.batches.last().map(|batch| batch.last_offset + 1);
                 let text = format!("Next {SEGMENT_BATCHES} batches");
                 if let Some(next) = next
-                    && crate::app::widgets::button(ui, &text).clicked()
+                    && crate::widgets::button(ui, &text).clicked()
                 {
                     self.from = Some((partition, segment.base_offset, next));
                 }

@@ -1,16 +1,16 @@
 //! The Transactions tab: what is open in a topic, and what ended in it lately.
 
 use egui::Ui;
+use klar_base::ids::Offset;
+use klar_inspect::{Fact, LaneFocus, TopicSnapshot};
 
-use crate::app::actions::help;
-use crate::app::query::nothing::no_transactions;
-use crate::app::query::reported;
-use crate::app::query::transactions::ended;
-use crate::app::scene::Scene;
-use crate::app::views::transactions::{Line, table};
-use crate::app::widgets::{empty, nothing};
-use crate::ids::Offset;
-use crate::inspect::{Fact, LaneFocus, TopicSnapshot};
+use crate::actions::help;
+use crate::query::nothing::no_transactions;
+use crate::query::reported;
+use crate::query::transactions::ended;
+use crate::scene::Scene;
+use crate::views::transactions::{Line, table};
+use crate::widgets::{empty, nothing};
 
 /// Partitions that are looked through for transactions that have ended.
 const PARTITIONS: usize = 32;

@@ -10,8 +10,9 @@ mod sticky;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-use crate::client::consumer::Place;
-use crate::ids::PartitionIndex;
+use klar_base::ids::PartitionIndex;
+
+use crate::consumer::Place;
 
 /// One of Kafka's assignors.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

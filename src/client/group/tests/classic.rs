@@ -1,9 +1,10 @@
 //! The classic protocol, member by member.
 
+use klar_wire::{ApiKey, ErrorCode};
+
 use super::super::*;
 use super::stage::Stage;
-use crate::client::tests::{FIRST_PORT, Scripted, fill, links};
-use crate::wire::{ApiKey, ErrorCode};
+use crate::tests::{FIRST_PORT, Scripted, fill, links};
 
 fn config() -> GroupConfig {
     GroupConfig {
@@ -117,7 +118,7 @@ fn the_coordinator_moves_and_nobody_joins_again() {
     stage.cluster.group.broker = 2;
     let generation = stage.member(0).generation();
     stage.until("it found it", |s| {
-        s.member(0).coordinator() == Some(crate::ids::BrokerId(2))
+        s.member(0).coordinator() == Some(klar_base::ids::BrokerId(2))
     });
     fill(&mut stage.cluster, "t", 4, 1);
     stage.until("it commits there", |s| {
@@ -137,7 +138,7 @@ fn a_coordinator_that_dies_is_looked_for_until_another_is_there() {
     stage.for_ms(5_000);
     stage.cluster.group.broker = 2;
     stage.until("it found it", |s| {
-        s.member(0).coordinator() == Some(crate::ids::BrokerId(2))
+        s.member(0).coordinator() == Some(klar_base::ids::BrokerId(2))
     });
     stage.until("it is stable there", |s| s.state(0) == MemberState::Stable);
 }

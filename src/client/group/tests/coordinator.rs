@@ -4,11 +4,11 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
+use klar_base::ids::{Time, TopicId};
+use klar_wire::messages::*;
+use klar_wire::{ApiKey, EncodeError, ErrorCode, Reader, Writer, response};
 
 use super::modern::Modern;
-use crate::ids::{Time, TopicId};
-use crate::wire::messages::*;
-use crate::wire::{ApiKey, EncodeError, ErrorCode, Reader, Writer, response};
 
 /// A request to answer, now or later.
 #[derive(Debug, Clone, Copy)]

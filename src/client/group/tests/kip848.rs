@@ -1,10 +1,11 @@
 //! KIP-848's protocol, member by member.
 
+use klar_base::ids::BrokerId;
+use klar_wire::{ApiKey, ErrorCode};
+
 use super::super::*;
 use super::stage::Stage;
-use crate::client::tests::{Scripted, fill, links};
-use crate::ids::BrokerId;
-use crate::wire::{ApiKey, ErrorCode};
+use crate::tests::{Scripted, fill, links};
 
 fn config(id: &str) -> GroupConfig {
     GroupConfig {
@@ -202,7 +203,7 @@ fn an_id_that_never_gets_a_name_holds_up_no_other_topic() {
     stage.add(config("a"));
     stage.until("all is read", |s| all_read(s) == 40);
     stage.cluster.add_partitions("t", 1);
-    let (now, deleted) = (stage.now, crate::ids::TopicId([0xee; 16]));
+    let (now, deleted) = (stage.now, klar_base::ids::TopicId([0xee; 16]));
     let member = stage.seats[0].member.as_mut().unwrap();
     member.links_mut().want_topic_id(now, deleted);
     stage.until("it knows of the fifth partition", |s| {

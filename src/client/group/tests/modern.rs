@@ -3,10 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use klar_base::ids::{Time, TopicId};
+use klar_wire::messages::consumer_group_heartbeat as beat;
+use klar_wire::{ErrorCode, Reader};
+
 use super::coordinator::{Group, Request};
-use crate::ids::{Time, TopicId};
-use crate::wire::messages::consumer_group_heartbeat as beat;
-use crate::wire::{ErrorCode, Reader};
 
 const SESSION_MS: i64 = 45_000;
 pub const INTERVAL_MS: i32 = 1_000;

@@ -4,11 +4,11 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
+use klar_wire::ApiKey;
 
 use super::super::*;
-use crate::client::tests::{FIRST_PORT, START_MS, Scripted};
-use crate::client::{Action, LinkId, Machine};
-use crate::wire::ApiKey;
+use crate::tests::{FIRST_PORT, START_MS, Scripted};
+use crate::{Action, LinkId, Machine};
 
 /// A long poll takes so long when there is nothing.
 const FETCH_MS: i64 = 100;
@@ -189,7 +189,7 @@ impl Stage {
             any |= !pieces.is_empty();
             for piece in &pieces {
                 let place = (piece.topic.clone(), piece.partition.0);
-                let add = |r: &crate::wire::records::Record<'_>| {
+                let add = |r: &klar_wire::records::Record<'_>| {
                     seat.records.push((place.0.clone(), place.1, r.offset.0));
                 };
                 piece.visit(1 << 20, add).unwrap();

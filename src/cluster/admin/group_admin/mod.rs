@@ -8,22 +8,21 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-
-use crate::client::{Action, Address, CallError, LinkId, LinksConfig, Machine};
-use crate::ids::{Offset, PartitionIndex, Time};
-use crate::inspect::{CommandId, Failure, amounts, one_line};
-use crate::wire::messages::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse};
-use crate::wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
-use crate::wire::messages::offset_commit::{
+use klar_base::ids::{Offset, PartitionIndex, Time};
+use klar_client::{Action, Address, CallError, LinkId, LinksConfig, Machine};
+use klar_inspect::{CommandId, Failure, amounts, one_line};
+use klar_wire::messages::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse};
+use klar_wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
+use klar_wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
     OffsetCommitResponse,
 };
-use crate::wire::messages::offset_delete::{
+use klar_wire::messages::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
     OffsetDeleteResponse,
 };
-use crate::wire::request::RequestHeader;
-use crate::wire::{ApiKey, DecodeError, EncodeError, ErrorCode, Reader, Writer, response};
+use klar_wire::request::RequestHeader;
+use klar_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, Reader, Writer, response};
 
 /// How long a change is tried, milliseconds.
 const PATIENCE_MS: i64 = 15_000;

@@ -1,5 +1,6 @@
+use klar_wire::request::decode_header;
+
 use super::*;
-use crate::wire::request::decode_header;
 
 fn admin() -> GroupAdmin {
     let mut admin = GroupAdmin::new(LinksConfig::new("127.0.0.1", 9092, "test"));
@@ -50,7 +51,7 @@ fn coordinator(admin: &GroupAdmin, port: i32) -> Bytes {
 }
 
 fn committed(admin: &GroupAdmin, error_code: i16) -> Bytes {
-    use crate::wire::messages::offset_commit::{
+    use klar_wire::messages::offset_commit::{
         OffsetCommitResponsePartition, OffsetCommitResponseTopic,
     };
     let partition = OffsetCommitResponsePartition {
@@ -113,7 +114,7 @@ fn a_group_with_members_refuses_and_says_what_helps() {
 
 #[test]
 fn a_partition_that_is_not_there_is_not_waited_for() {
-    use crate::wire::messages::offset_delete::{
+    use klar_wire::messages::offset_delete::{
         OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
     };
     let mut admin = GroupAdmin::new(LinksConfig::new("127.0.0.1", 9092, "test"));

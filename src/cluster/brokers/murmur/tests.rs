@@ -1,8 +1,9 @@
 //! Which pictures are news, from made-up ones.
 
+use klar_base::ids::{LeaderEpoch, Offset, Time, TopicId};
+use klar_inspect::{BrokerSnapshot, QuorumReplica, WaitsFor};
+
 use super::*;
-use crate::ids::{LeaderEpoch, Offset, Time, TopicId};
-use crate::inspect::{BrokerSnapshot, QuorumReplica, WaitsFor};
 
 fn connection(id: u64, client_id: &str, requests: u64) -> ConnectionSnapshot {
     ConnectionSnapshot {
@@ -16,7 +17,7 @@ fn connection(id: u64, client_id: &str, requests: u64) -> ConnectionSnapshot {
         errors: 0,
         last_api: "Fetch v18".into(),
         own: client_id == "klar",
-        contact: crate::inspect::Contact::default(),
+        contact: klar_inspect::Contact::default(),
     }
 }
 

@@ -2,10 +2,11 @@
 
 use std::net::SocketAddr;
 
+use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicId};
+use klar_broker::BrokerPicture;
+use klar_inspect::{LogSize, PartitionSnapshot, ReplicaSnapshot, ReplicaState, TopicSnapshot};
+
 use super::*;
-use crate::broker::BrokerPicture;
-use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicId};
-use crate::inspect::{LogSize, PartitionSnapshot, ReplicaSnapshot, ReplicaState, TopicSnapshot};
 
 const RUNNING: BrokerState = BrokerState::Running;
 
@@ -222,7 +223,7 @@ fn a_dead_brokers_replica_is_what_its_files_hold_and_says_so() {
     let killed = BrokerState::Killed;
     let dir = tempfile::tempdir().unwrap();
     std::fs::create_dir(dir.path().join("t-0")).unwrap();
-    let remains = Arc::new(crate::cluster::brokers::remains::Remains::read(
+    let remains = Arc::new(crate::brokers::remains::Remains::read(
         BrokerId(2),
         dir.path(),
     ));
@@ -263,9 +264,9 @@ fn what_a_dead_leader_knew_of_its_followers_is_not_told_any_more() {
 #[test]
 fn brokers_are_registered_as_the_newest_metadata_says() {
     let (old, mut new) = (picture(1, 7, Some(1), 90), picture(2, 9, Some(1), 80));
-    new.registrations = vec![crate::inspect::RegistrationSnapshot {
+    new.registrations = vec![klar_inspect::RegistrationSnapshot {
         broker: BrokerId(1),
-        epoch: crate::ids::BrokerEpoch(4),
+        epoch: klar_base::ids::BrokerEpoch(4),
         fenced: true,
         in_controlled_shutdown: false,
     }];
@@ -329,8 +330,8 @@ fn a_partition_without_a_leader_keeps_the_offsets_of_its_furthest_replica() {
 
 #[test]
 fn a_transaction_is_as_its_coordinator_shows_it_and_a_dead_one_counts_while_nobody_took_over() {
-    use crate::ids::{ProducerEpoch, ProducerId};
-    use crate::inspect::TransactionState;
+    use klar_base::ids::{ProducerEpoch, ProducerId};
+    use klar_inspect::TransactionState;
     let transaction = |coordinator: i32, state| TransactionSnapshot {
         id: "pay".into(),
         coordinator: BrokerId(coordinator),

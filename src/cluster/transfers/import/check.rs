@@ -1,13 +1,14 @@
 //! Reads a whole file before any of it is sent, and keeps nothing but counts. An import and its dry run do the same.
 
+use klar_base::ids::PartitionIndex;
+use klar_formats::{RecordReader, Wrong};
+use klar_inspect::amounts::{count, counted};
+use klar_inspect::{Failure, ImportPlan};
+use klar_system::open_regular;
+
 use super::super::limits::TopicLimits;
 use super::super::pieces::{End, Piece, PieceReader, RecordSelection};
 use super::{nothing_written, unreadable};
-use crate::formats::{RecordReader, Wrong};
-use crate::ids::PartitionIndex;
-use crate::inspect::amounts::{count, counted};
-use crate::inspect::{Failure, ImportPlan};
-use crate::system::open_regular;
 
 /// What the part of a file that has been checked holds.
 #[derive(Debug, Default)]

@@ -1,10 +1,11 @@
 //! An import in one transaction: a `read_committed` consumer sees all of the file or nothing.
 
+use klar_client::{CallError, TransactionEvent, TransactionPhase};
+use klar_inspect::amounts::counted;
+use klar_inspect::{Done, Failure, one_line};
+
 use super::{Import, Over, name_of};
-use crate::client::{CallError, TransactionEvent, TransactionPhase};
-use crate::cluster::link::TransferEnd;
-use crate::inspect::amounts::counted;
-use crate::inspect::{Done, Failure, one_line};
+use crate::link::TransferEnd;
 
 /// The transaction that an import is written in.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,16 +1,16 @@
 //! A broker's facts: its role in the cluster, its addresses and logs, and its links to other brokers.
 
 use egui::{Align, Layout as Place, RichText, Role, Ui, WidgetInfo, vec2};
+use klar_inspect::BrokerSnapshot;
 
 use super::super::head;
-use crate::app::inspector::broker::{in_cluster, no_log_dir, state};
-use crate::app::query::links::{Link, Look};
-use crate::app::query::replicas::{state_since, state_word};
-use crate::app::scene::Scene;
-use crate::app::state::Selection;
-use crate::app::theme::{Theme, size, space};
-use crate::app::{format, widgets};
-use crate::inspect::BrokerSnapshot;
+use crate::inspector::broker::{in_cluster, no_log_dir, state};
+use crate::query::links::{Link, Look};
+use crate::query::replicas::{state_since, state_word};
+use crate::scene::Scene;
+use crate::state::Selection;
+use crate::theme::{Theme, size, space};
+use crate::{format, widgets};
 
 /// What the three columns have of the width.
 const SHARES: [f32; 3] = [0.33, 0.37, 0.3];

@@ -1,18 +1,18 @@
 //! The files that a broker left on disk: each directory with its files, as read after the broker ended.
 
 use egui::Ui;
-
-use crate::app::format;
-use crate::app::query::nothing::filtered;
-use crate::app::query::replicas::is_up;
-use crate::app::scene::Scene;
-use crate::app::state::Selection;
-use crate::app::theme::{Theme, size};
-use crate::app::widgets::{self, Cell, Column};
-use crate::ids::PartitionIndex;
-use crate::inspect::{
+use klar_base::ids::PartitionIndex;
+use klar_inspect::{
     BrokerFiles, BrokerSnapshot, BrokerState, DirectoryFiles, Durability, FileKind, LeftFile,
 };
+
+use crate::format;
+use crate::query::nothing::filtered;
+use crate::query::replicas::is_up;
+use crate::scene::Scene;
+use crate::state::Selection;
+use crate::theme::{Theme, size};
+use crate::widgets::{self, Cell, Column};
 
 const COLUMNS: &[Column] = &[
     Column::text("file"),

@@ -2,18 +2,18 @@
 //! lists the files left on disk.
 
 use egui::{Align, Layout as Place, Ui};
+use klar_inspect::{BrokerSnapshot, BrokerState, ConnectionSnapshot};
 
 use super::head;
-use crate::app::actions::faults::perform;
-use crate::app::query::faults;
-use crate::app::query::nothing::filtered;
-use crate::app::query::replicas::is_up;
-use crate::app::scene::Scene;
-use crate::app::state::{BrokerTab, Dialog};
-use crate::app::theme::{Theme, space};
-use crate::app::views::clients;
-use crate::app::{format, widgets};
-use crate::inspect::{BrokerSnapshot, BrokerState, ConnectionSnapshot};
+use crate::actions::faults::perform;
+use crate::query::faults;
+use crate::query::nothing::filtered;
+use crate::query::replicas::is_up;
+use crate::scene::Scene;
+use crate::state::{BrokerTab, Dialog};
+use crate::theme::{Theme, space};
+use crate::views::clients;
+use crate::{format, widgets};
 
 mod facts;
 mod files;
@@ -58,7 +58,7 @@ impl BrokerPage {
 
     fn tabs(&mut self, ui: &mut Ui, scene: &mut Scene<'_>, broker: &BrokerSnapshot) {
         let partitions = scene.picture.partitions();
-        let (_, holds) = crate::app::query::replicas::held_by(partitions, broker.id);
+        let (_, holds) = crate::query::replicas::held_by(partitions, broker.id);
         let name = |name: &str, number: usize| format!("{name} {}", format::count(number as u64));
         let connections = scene.picture.connections.iter();
         let connections = connections.filter(|c| c.broker == broker.id).count();
@@ -140,8 +140,8 @@ fn remains(ui: &mut Ui, scene: &Scene<'_>, broker: &BrokerSnapshot) {
         widgets::card(ui, |ui| {
             ui.set_width(ui.available_width());
             widgets::small(ui, "Its last message");
-            let text = egui::RichText::new(crate::inspect::one_line(message));
-            let text = text.font(crate::app::theme::mono()).color(theme.bad);
+            let text = egui::RichText::new(klar_inspect::one_line(message));
+            let text = text.font(crate::theme::mono()).color(theme.bad);
             ui.add(egui::Label::new(text).wrap().selectable(true));
         });
     }

@@ -1,20 +1,20 @@
 //! The page of a remote broker: its replicas, settings and log directories.
 
 use egui::Ui;
+use klar_base::ids::BrokerId;
+use klar_inspect::{BrokerSnapshot, Fact, one_line};
 
 use super::{BrokerPage, page_head, settings};
-use crate::app::format;
-use crate::app::inspector::remote::trouble;
-use crate::app::query::nothing::filtered;
-use crate::app::query::replicas::is_up;
-use crate::app::query::reported;
-use crate::app::scene::Scene;
-use crate::app::state::BrokerTab;
-use crate::app::views::log_dirs;
-use crate::app::views::partitions::{self, About};
-use crate::app::widgets;
-use crate::ids::BrokerId;
-use crate::inspect::{BrokerSnapshot, Fact, one_line};
+use crate::format;
+use crate::inspector::remote::trouble;
+use crate::query::nothing::filtered;
+use crate::query::replicas::is_up;
+use crate::query::reported;
+use crate::scene::Scene;
+use crate::state::BrokerTab;
+use crate::views::log_dirs;
+use crate::views::partitions::{self, About};
+use crate::widgets;
 
 /// Where a broker's replicas are in the picture, searched again only when the placement or the filter changes.
 #[derive(Debug, Default)]

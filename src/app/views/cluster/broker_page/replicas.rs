@@ -1,17 +1,17 @@
 //! The replicas a broker holds, one row each, with what its own log has.
 
 use egui::Ui;
+use klar_base::ids::Offset;
+use klar_inspect::{BrokerSnapshot, LogSize};
 
 use super::super::rows::{self, Row};
-use crate::app::format;
-use crate::app::query::nothing::filtered;
-use crate::app::query::replicas::ReplicaRole;
-use crate::app::scene::Scene;
-use crate::app::state::{Dialog, Selection};
-use crate::app::theme::{Theme, size};
-use crate::app::widgets::{self, Cell, Column};
-use crate::ids::Offset;
-use crate::inspect::{BrokerSnapshot, LogSize};
+use crate::format;
+use crate::query::nothing::filtered;
+use crate::query::replicas::ReplicaRole;
+use crate::scene::Scene;
+use crate::state::{Dialog, Selection};
+use crate::theme::{Theme, size};
+use crate::widgets::{self, Cell, Column};
 
 const COLUMNS: &[Column] = &[
     Column::text("partition"),

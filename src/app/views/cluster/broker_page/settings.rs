@@ -1,11 +1,11 @@
 //! A broker's settings by Kafka's names: the effective value, and whether it was set explicitly.
 
 use egui::Ui;
+use klar_inspect::BrokerSnapshot;
 
-use crate::app::query::nothing::filtered;
-use crate::app::theme::{Theme, size};
-use crate::app::widgets::{self, Cell, Column};
-use crate::inspect::BrokerSnapshot;
+use crate::query::nothing::filtered;
+use crate::theme::{Theme, size};
+use crate::widgets::{self, Cell, Column};
 
 const COLUMNS: &[Column] = &[
     Column::text("setting"),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::super::{Plan, partitions};
 use super::Claims;
-use crate::client::consumer::Place;
+use crate::consumer::Place;
 
 pub(super) fn assign(
     topics: &BTreeMap<String, i32>,

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::super::{Plan, Subscriber, partitions};
 use super::movements::Movements;
 use super::{Claims, NO_GENERATION};
-use crate::client::consumer::Place;
+use crate::consumer::Place;
 
 /// Moves after which the plan is taken as it is, so that computing it ends in time whatever the group.
 const MAX_MOVES: usize = 10_000;

@@ -10,7 +10,7 @@ mod movements;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Plan, Subscriber};
-use crate::client::consumer::Place;
+use crate::consumer::Place;
 
 /// The generation of a member that names none.
 const NO_GENERATION: i32 = -1;

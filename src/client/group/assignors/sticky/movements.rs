@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::client::consumer::Place;
+use crate::consumer::Place;
 
 /// From one member to another.
 type Pair = (String, String);

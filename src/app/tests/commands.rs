@@ -1,0 +1,48 @@
+//! Command lines that the window offers reach the cluster of this window, wherever its data directory is.
+
+use egui::OutputCommand;
+use egui_kittest::kittest::Queryable as _;
+use klar_app::state::UiState;
+use klar_base::ids::Time;
+use klar_inspect::{Failure, shell_word};
+
+use crate::groups;
+use crate::rig::{SIZES, Window, open, pictures};
+
+const DATA_DIR: &str = "/srv/team's data";
+
+fn in_data_dir(state: &mut UiState) {
+    state.copies.data_dir = Some(DATA_DIR.into());
+}
+
+#[test]
+fn a_copied_command_names_the_data_directory() {
+    let mut window = open(&groups::shop(), SIZES[0], true, |state| {
+        in_data_dir(state);
+        state.open_group("nightly-reports");
+        state.open_reset_to_start("nightly-reports");
+    });
+    window.get_by_label("Copy as command").click_accesskit();
+    window.step();
+    let dir = shell_word(DATA_DIR);
+    let command = format!("klar ctl --data-dir {dir} groups reset --to-earliest nightly-reports");
+    let commands = &window.output().platform_output.commands;
+    assert_eq!(*commands, [OutputCommand::CopyText(command)]);
+}
+
+#[test]
+fn a_command_that_a_notice_suggests_names_the_data_directory() {
+    let failure = Failure {
+        name: "Broker 2 is down".into(),
+        what: "It was killed".into(),
+        what_to_do: "Start it again: `klar ctl restart 2`".into(),
+    };
+    pictures("notice-command", &groups::shop(), |window: &mut Window| {
+        in_data_dir(window.state_mut().state_mut());
+        let now = Time::from_ms(crate::fixture::NOW_MS);
+        window.state_mut().notices_mut().fail(now, &failure);
+        window.run();
+        let dir = shell_word(DATA_DIR);
+        window.get_by_label_contains(&format!("`klar ctl --data-dir {dir} restart 2`"));
+    });
+}

@@ -1,0 +1,258 @@
+//! Moving topics and bringing a slice here, between two running clusters.
+
+use std::net::SocketAddr;
+use std::num::NonZeroU32;
+use std::time::{Duration, Instant};
+
+use egui_kittest::kittest::Queryable as _;
+use klar_access::Access;
+use klar_app::App;
+use klar_app::state::{CopyLine, CopyStart, Dialog, OpenCluster, ThemeChoice, UiState};
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_cluster::Cluster;
+use klar_cluster::copying::{CopyEnd, CopyOrder, plan_copy};
+use klar_cluster::sources::LiveSource;
+use klar_inspect::{Command, Compression, CopyPlan, CopyTopic};
+
+use crate::rig::{SIZES, Window, pictures_are_wanted, save, window_on};
+
+/// A window on `laptop`, with `production` open and unlocked.
+struct Desk {
+    window: Window,
+    laptop: Cluster,
+    production: Cluster,
+    dir: tempfile::TempDir,
+}
+
+impl Desk {
+    fn new(records: usize) -> Desk {
+        let [laptop, production] = [1, 1].map(|count| Cluster::with_brokers(count).unwrap());
+        laptop.create_topic("orders", 1).unwrap();
+        laptop.create_topic("payments", 3).unwrap();
+        for n in 0..records {
+            let value = format!(r#"{{"n":{n},"email":"alice@example.org"}}"#);
+            laptop.produce("orders", "alice", value).unwrap();
+        }
+        let open = |name: &str, cluster: &Cluster, own: bool| OpenCluster {
+            name: name.into(),
+            access: Access::plain(vec![
+                cluster.bootstrap().parse::<SocketAddr>().unwrap().into(),
+            ]),
+            marked: false,
+            locked: false,
+            own,
+            shown: own,
+        };
+        let dir = tempfile::tempdir().unwrap();
+        let mut app = App::new(Box::new(LiveSource::new(laptop.link.clone())), None);
+        let state = app.state_mut();
+        state.clusters = vec![
+            open("laptop", &laptop, true),
+            open("production", &production, false),
+        ];
+        state.copies.data_dir = Some(dir.path().into());
+        state.copies.backend = Some(klar_cluster::sources::REMOTE_BACKEND);
+        state.opening = Some("orders".into());
+        Desk {
+            window: window_on(app, SIZES[2], true),
+            laptop,
+            production,
+            dir,
+        }
+    }
+
+    fn state(&mut self) -> &mut UiState {
+        self.window.state_mut().state_mut()
+    }
+
+    #[track_caller]
+    fn sees(&mut self, text: &str) {
+        let began = Instant::now();
+        while self
+            .window
+            .query_all_by_label_contains(text)
+            .next()
+            .is_none()
+        {
+            assert!(began.elapsed() < Duration::from_secs(60), "no {text:?}");
+            std::thread::sleep(Duration::from_millis(20));
+            self.window.step();
+        }
+        self.window.run_steps(5);
+    }
+
+    #[track_caller]
+    fn click(&mut self, label: &str) {
+        self.sees(label);
+        self.window.get_by_label(label).click_accesskit();
+        self.window.run_steps(2);
+    }
+
+    fn type_over(&mut self, field: &str, text: &str) {
+        self.sees(field);
+        self.window.get_by_label(field).focus();
+        self.window.step();
+        self.window
+            .key_press_modifiers(egui::Modifiers::COMMAND, egui::Key::A);
+        self.window.get_by_label(field).type_text(text);
+        self.window.run_steps(2);
+    }
+
+    fn pictures(&mut self, name: &str) {
+        for size in SIZES.into_iter().filter(|_| pictures_are_wanted()) {
+            for (dark, theme) in [(false, ThemeChoice::Light), (true, ThemeChoice::Dark)] {
+                self.state().remembered.theme = theme;
+                self.window.set_size(size);
+                self.window.run_steps(4);
+                save(&mut self.window, name, dark, size);
+            }
+        }
+    }
+
+    /// A move of one record a second.
+    fn begin_slowly(&mut self) {
+        let [from, to] = [0, 1].map(|index| {
+            let OpenCluster { name, access, .. } = self.state().clusters[index].clone();
+            CopyEnd { name, access }
+        });
+        let order = CopyOrder {
+            from,
+            to,
+            plan: CopyPlan {
+                topics: vec![CopyTopic::named("orders")],
+                ..CopyPlan::default()
+            },
+            data_dir: self.dir.path().into(),
+            start_over: false,
+            max_records_per_s: NonZeroU32::new(1),
+            compression: None,
+        };
+        let copying = plan_copy(order.clone(), Box::new(|| {}));
+        self.state().copies.begin(CopyLine {
+            order,
+            copying,
+            is_locked_out: false,
+        });
+        let begun = self
+            .production
+            .wait_until("it begins", |picture| picture.topic("orders").is_some());
+        begun.unwrap();
+    }
+
+    fn assert_moved(&self) {
+        assert_eq!(
+            self.production.records("orders").unwrap(),
+            self.laptop.records("orders").unwrap()
+        );
+    }
+}
+
+#[test]
+fn a_move_to_production_needs_the_unlock_and_the_name() {
+    let mut desk = Desk::new(3);
+    let offsets = vec![("orders".into(), PartitionIndex(0), Offset(2))];
+    desk.laptop
+        .run(Command::CommitOffsets {
+            group: "billing".into(),
+            offsets,
+        })
+        .unwrap();
+    desk.state().clusters[1].locked = true;
+    desk.sees("payments");
+    desk.click("More");
+    desk.click("Move to another cluster");
+    desk.click("Choose all");
+    desk.click("gzip");
+    desk.pictures("copy-move");
+    desk.click("Show the plan");
+    desk.sees("new topic, 1 partition, 1 replica; up to 3 records");
+    desk.click("Start the copy");
+    desk.sees("Unlock production first.");
+    desk.state().clusters[1].locked = false;
+    desk.state().clusters[1].marked = true;
+    desk.click("Start the copy");
+    desk.pictures("copy-plan");
+    assert!(desk.state().copies.lines.is_empty());
+    assert!(desk.production.snapshot().unwrap().topics.is_empty());
+    desk.type_over("Name of the target", "production");
+    desk.click("Start the copy");
+    desk.sees("Copied 3 records and 1 group offset. Count and digest match in 4 of 4");
+    desk.pictures("copy-done");
+    let order = &desk.state().copies.lines[0].order;
+    assert_eq!(order.compression, Some(Compression::Gzip));
+    desk.assert_moved();
+}
+
+#[test]
+fn a_slice_begins_only_when_its_rules_fit() {
+    let mut desk = Desk::new(3);
+    desk.click("More");
+    desk.click("Bring a slice here");
+    desk.type_over("Number of records", "1");
+    desk.click("Add a rule");
+    desk.sees("Field 1: write key, value");
+    desk.type_over("Field 1", "value.mail");
+    desk.click("Rule 1: Replace");
+    desk.type_over("Replacement 1", "hidden");
+    desk.pictures("copy-slice");
+    desk.click("Show the plan");
+    desk.sees("No record of the slice has value.mail.");
+    desk.click("Start the copy");
+    desk.click("Back");
+    desk.type_over("Field 1", "value.email");
+    desk.click("Show the plan");
+    let expected = r#"{"n":2,"email":"hidden"}"#;
+    desk.sees(expected);
+    desk.pictures("copy-example");
+    desk.click("Start the copy");
+    desk.sees("Copied 1 record.");
+    desk.sees("orders-slice");
+    desk.click("Open the topic");
+    assert_eq!(desk.state().open_topic.as_deref(), Some("orders-slice"));
+    assert_eq!(
+        desk.laptop.records("orders-slice").unwrap()[0].value_text(),
+        expected
+    );
+}
+
+#[test]
+fn a_copy_stops_on_cancel_or_lock_and_resumes_from_its_line_or_its_journal() {
+    let mut desk = Desk::new(120);
+    desk.begin_slowly();
+    desk.sees("Copying orders to production");
+    desk.pictures("copy-running");
+    desk.click("Cancel the copy");
+    desk.click("Resume");
+    desk.sees("This resumes an unfinished copy");
+    desk.click("Back");
+    desk.begin_slowly();
+    desk.state().clusters[1].locked = true;
+    desk.sees("and the target unlocked.");
+    desk.state().clusters[1].locked = false;
+    desk.click("Close: Stopped copying orders to production");
+    desk.state().dialog = Some(Dialog::Copy(CopyStart::Move(None)));
+    desk.sees("Unfinished: orders to production");
+    desk.pictures("copy-unfinished");
+    desk.click("Resume");
+    desk.sees("This resumes an unfinished copy");
+    desk.click("Start the copy");
+    desk.sees("Copied 120 records.");
+    desk.assert_moved();
+}
+
+#[test]
+fn only_a_copy_between_remote_clusters_keeps_its_journal_outside_a_temporary_cluster() {
+    for is_own in [true, false] {
+        let (mut desk, lasting) = (Desk::new(1), tempfile::tempdir().unwrap());
+        desk.state().copies.remote_journal_dir = Some(lasting.path().into());
+        desk.state().clusters[0].own = is_own;
+        desk.sees("payments");
+        desk.state().dialog = Some(Dialog::Copy(CopyStart::Move(Some("orders".into()))));
+        desk.click("Show the plan");
+        desk.sees("up to 1 record");
+        desk.click("Start the copy");
+        desk.sees("Copied 1 record.");
+        assert_eq!(desk.dir.path().join("copies").exists(), is_own);
+        assert_eq!(lasting.path().join("copies").exists(), !is_own);
+    }
+}

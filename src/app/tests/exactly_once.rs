@@ -1,0 +1,253 @@
+//! Transactions for whoever sends and reads with klar itself: the produce and consume panels, a producer's open
+//! transaction, and the offsets that a group gets with the next commit.
+
+use std::sync::Arc;
+
+use egui_kittest::kittest::Queryable;
+use klar_app::format::signed;
+use klar_app::forms::consume::Kind;
+use klar_app::forms::produce::{Field, Mode};
+use klar_app::forms::transactions::Ends;
+use klar_app::state::{GroupTab, Selection, UiState, ViewKey};
+use klar_base::ids::*;
+use klar_inspect::*;
+use klar_source::Source as _;
+
+use crate::cluster::palette;
+use crate::fixture::{Fixture, NOW_MS, made};
+use crate::groups::{commit, group, member};
+use crate::legible::is_in_sight;
+use crate::rig::{SIZES, Window, a_second_later, open, pictures};
+
+/// A producer whose transaction has been open for 8.2 seconds.
+fn producer() -> ProducerSnapshot {
+    ProducerSnapshot {
+        id: 3,
+        plan: ProducerPlan {
+            name: "shop-3".into(),
+            topic: "orders".into(),
+            key: Some("bike-{int 1 20}".into()),
+            value: Some("{n}".into()),
+            headers: Vec::new(),
+            settings: ProducerSettings {
+                idempotence: true,
+                ..ProducerSettings::default()
+            },
+            rate: 10.0,
+            count: None,
+        },
+        running: true,
+        sent: 1_049,
+        acked: 1_042,
+        failed: 0,
+        last_error: None,
+        producer_id: ProducerId(4_003),
+        latency_ms: 0.8,
+        transactional: Some(TransactionalSnapshot {
+            id: "shop-3".into(),
+            began: Some(Time::from_ms(NOW_MS - 8_200)),
+            committed: 12,
+            aborted: 1,
+            timeout_ms: 60_000,
+            ends_after_ms: None,
+            aborts_one_in: 0,
+        }),
+    }
+}
+
+fn shop() -> Fixture {
+    let fixture = Fixture::shop();
+    fixture.edit(|picture| picture.producers = vec![producer()]);
+    fixture
+}
+
+fn at_a_rate(state: &mut UiState) {
+    state.open_topic("orders");
+    state.open_produce_panel();
+    state.produce.mode = Mode::AtRate;
+    state.produce.key = Field::typed("bike-{int 1 20}");
+    state.produce.value = Field::typed("{n}");
+}
+
+fn scroll_to(window: &mut Window, label: &str) {
+    window.get_by_label(label).scroll_to_me();
+    window.run();
+}
+
+#[test]
+fn transactions_in_every_theme_and_size() {
+    pictures("produce-transactions", &Fixture::shop(), |window| {
+        at_a_rate(window.state_mut().state_mut());
+        window.state_mut().state_mut().produce.transactions.on = true;
+        window.run();
+        scroll_to(window, "Aborted transactions");
+    });
+    pictures("produce-by-hand", &shop(), |window| {
+        let state = window.state_mut().state_mut();
+        at_a_rate(state);
+        state.produce.transactions.on = true;
+        state.produce.transactions.ends = Ends::ByHand;
+        window.run();
+        scroll_to(window, "by hand");
+    });
+    pictures("producer-transactional", &shop(), |window| {
+        let state = window.state_mut().state_mut();
+        state.open_topic("orders");
+        state.select(Selection::Producer(3));
+    });
+    pictures("consume-committed", &shop(), |window| {
+        let state = window.state_mut().state_mut();
+        state.consume_from("orders");
+        state.consume.group = "ledger".into();
+        state.consume.isolation = Isolation::ReadCommitted;
+    });
+}
+
+#[test]
+fn whoever_sends_one_record_reads_nothing_of_transactions() {
+    let mut window = open(&Fixture::shop(), SIZES[0], true, |state| {
+        state.open_topic("orders");
+        state.open_produce_panel();
+    });
+    assert!(window.query_by_label("all or nothing").is_none());
+    window.get_by_label("At a rate").click();
+    window.run();
+    window.get_by_label("all or nothing");
+    assert!(window.query_by_label("Transactional id").is_none());
+}
+
+#[test]
+fn a_ticked_box_starts_a_producer_that_writes_in_transactions() {
+    let fixture = Fixture::shop();
+    let mut window = open(&fixture, SIZES[0], true, at_a_rate);
+    scroll_to(&mut window, "all or nothing");
+    window.get_by_label("all or nothing").click();
+    window.run();
+    scroll_to(&mut window, "by hand");
+    window.get_by_label("by hand").click();
+    window.run();
+    window.get_by_label("Start producing").click();
+    window.run();
+    let [Command::StartTransactions(plan)] = &fixture.commands()[..] else {
+        panic!("{:?}", fixture.commands());
+    };
+    assert_eq!(plan.transactional_id, "orders-gen");
+    assert_eq!((plan.timeout_ms, plan.ends_after_ms), (60_000, None));
+    assert!(plan.producer.settings.idempotence);
+}
+
+#[test]
+fn an_open_transaction_is_ended_by_hand() {
+    let fixture = shop();
+    for size in SIZES {
+        let window = open(&fixture, size, true, at_a_rate);
+        window.get_by_label("Open for 8.2 s · 12 committed, 1 aborted");
+        for word in ["Commit", "Abort", "Crash", "Stop"] {
+            assert!(is_in_sight(&window, word), "{word}, {size:?}");
+        }
+    }
+    let mut window = open(&fixture, SIZES[0], true, at_a_rate);
+    for word in ["Commit shop-3", "Abort shop-3", "Crash shop-3"] {
+        window.get_by_label(word).click();
+        a_second_later(&mut window);
+    }
+    let state = window.state_mut().state_mut();
+    state.select(Selection::Producer(3));
+    window.run();
+    window.get_by_label("open for 8.2 s");
+    palette(&mut window, "Commit this producer's transaction");
+    let ended = fixture.commands().into_iter().map(|command| match command {
+        Command::EndTransaction { producer: 3, how } => how,
+        other => panic!("{other:?}"),
+    });
+    use EndTransaction::{Abort, Commit, Crash};
+    assert_eq!(ended.collect::<Vec<_>>(), [Commit, Abort, Crash, Commit]);
+}
+
+#[test]
+fn readers_of_committed_records_are_started_as_such() {
+    let fixture = Fixture::shop();
+    let mut window = open(&fixture, SIZES[0], true, |state| {
+        state.consume_from("orders");
+        state.consume.kind = Kind::Standalone;
+    });
+    window.get_by_label_contains("Gets every record");
+    window.get_by_label("Isolation level").click();
+    window.run();
+    window.get_by_label("read_committed").click();
+    window.run();
+    window.get_by_label_contains("waits at the first open one");
+    window.get_by_label("Start reading").click();
+    window.run();
+    let [Command::StartIsolated { plan, members: 1 }] = &fixture.commands()[..] else {
+        panic!("{:?}", fixture.commands());
+    };
+    assert_eq!(plan.isolation, Isolation::ReadCommitted);
+}
+
+/// A group that reads orders and commits its offsets in the transactions of shop-3.
+fn ledger(picture: &mut ClusterSnapshot) {
+    let orders = &["orders"];
+    let members = vec![member("ledger-1", orders, &[("orders", &[0, 1, 2])])];
+    let mut ledger = group("ledger", members);
+    commit(picture, &mut ledger, "orders", |_| 30);
+    let pending = ledger.offsets[..2].iter().map(|offset| PendingOffset {
+        producer_id: ProducerId(4_003),
+        topic: offset.topic.clone(),
+        partition: offset.partition,
+        offset: offset.committed + 18,
+    });
+    ledger.pending = pending.collect();
+    picture.transactions = vec![Arc::new(TransactionSnapshot {
+        id: "shop-3".into(),
+        coordinator: BrokerId(1),
+        producer_id: ProducerId(4_003),
+        producer_epoch: ProducerEpoch(7),
+        client_id: "shop-3".into(),
+        state: TransactionState::Ongoing,
+        since: Time::from_ms(NOW_MS - 8_200),
+        began: Some(Time::from_ms(NOW_MS - 8_200)),
+        timeout_ms: 60_000,
+        partitions: vec![("orders".into(), PartitionIndex(0))],
+        partition_count: 1,
+    })];
+    picture.groups = vec![Arc::new(ledger)];
+}
+
+fn offsets(state: &mut UiState) {
+    state.go_to(ViewKey::Groups);
+    state.open_group("ledger");
+    state.group_tab = GroupTab::Offsets;
+}
+
+#[test]
+fn pending_offsets_in_every_theme_and_size() {
+    let fixture = Fixture::new(vec![made("orders", 3, 1_042, 50.0)]).with_groups(ledger);
+    pictures("group-pending", &fixture, |window| {
+        offsets(window.state_mut().state_mut());
+    });
+}
+
+#[test]
+fn what_a_transaction_will_commit_stands_apart_from_what_is_committed() {
+    let fixture = Fixture::new(vec![made("orders", 3, 1_042, 50.0)]).with_groups(ledger);
+    let mut window = open(&fixture, SIZES[0], true, offsets);
+    window
+        .state_mut()
+        .state_mut()
+        .select(Selection::Group("ledger".into()));
+    window.run();
+    let end = fixture.latest().topics[0].partitions[0].high_watermark.0;
+    let [committed, pending, end] = [end - 30, end - 12, end].map(signed);
+    window.get_by_label_contains(&format!("orders-0, {committed}, {pending}, {end}, 30"));
+    let moves = format!("orders-0 moves to {pending} once shop-3 commits.");
+    window.get_by_label_contains(&moves);
+    // Between two transactions the column stays.
+    fixture.edit(|picture| {
+        let mut ledger = picture.groups[0].as_ref().clone();
+        ledger.pending.clear();
+        picture.groups = vec![Arc::new(ledger)];
+    });
+    window.run();
+    window.get_by_label_contains(&format!("orders-0, {committed}, –, {end}, 30"));
+}

@@ -1,0 +1,368 @@
+//! Record keys in colour: hues that differ, a legend that names them, and one key followed through every view. Beside
+//! the brokers: who writes, and which groups read.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use egui::{Color32, Key, Modifiers, Rect, Shape, pos2};
+use egui_kittest::kittest::{NodeT as _, Queryable};
+use klar_app::forms::consume::Page;
+use klar_app::query::keys::RecordKey;
+use klar_app::state::{FormPanel, Selection, TopicChoices, TopicTab, ViewKey};
+use klar_app::theme::{Theme, size};
+use klar_base::ids::*;
+use klar_inspect::*;
+use klar_source::Source as _;
+
+use crate::cluster::{healthy, palette, show};
+use crate::fixture::{Fixture, NOW_MS, made};
+use crate::legible::faults_within;
+use crate::rig::{SIZES, Window, a_second_later, open, save};
+use crate::three_brokers::log_of;
+use crate::{consumers, groups};
+
+/// Cars report to three brokers: two producers of klar's own, a foreign client, and two groups, one of them behind.
+fn cars() -> Fixture {
+    let topics = vec![made("cars", 3, 1_327, 60.0)];
+    healthy(topics, 3, 3).with_groups(|picture| {
+        picture.producers = vec![
+            producer(picture, 1, "cars east"),
+            producer(picture, 2, "cars west"),
+        ];
+        let member = |id: i32, owned: &[i32]| {
+            let name = format!("klar-consumer-{id}");
+            groups::member(&name, &["cars"], &[("cars", owned)])
+        };
+        let mut alerts = groups::group("alerts", vec![member(1, &[0, 1]), member(2, &[2])]);
+        groups::commit(picture, &mut alerts, "cars", |_| 0);
+        let mut archive = groups::group("archive", vec![member(3, &[0, 1, 2])]);
+        groups::commit(picture, &mut archive, "cars", |p| 100 + i64::from(p));
+        picture.groups = vec![Arc::new(alerts), Arc::new(archive)];
+        let own = [
+            "klar-producer-1",
+            "klar-producer-2",
+            "klar-consumer-1",
+            "klar-consumer-3",
+        ];
+        let first = picture.connections[0].clone();
+        for (name, id) in own.into_iter().zip(11..) {
+            let api = if name.contains("producer") {
+                "Produce"
+            } else {
+                "Fetch"
+            };
+            let mut one = first.clone();
+            one.id = ConnectionId(id);
+            one.client_id = name.into();
+            one.software.clear();
+            one.own = true;
+            one.last_api = format!("{api} v11");
+            one.contact.asked[0].api = api.into();
+            picture.connections.push(one);
+        }
+    })
+}
+
+fn producer(picture: &ClusterSnapshot, id: u64, name: &str) -> ProducerSnapshot {
+    // Thirty records a second.
+    let acked = (600_000 + picture.time.as_ms() - NOW_MS) * 30 / 1_000;
+    let acked = u64::try_from(acked).unwrap();
+    ProducerSnapshot {
+        transactional: None,
+        id,
+        plan: ProducerPlan {
+            name: name.into(),
+            topic: "cars".into(),
+            key: Some("car-{int 1 20}".into()),
+            value: Some("{}".into()),
+            headers: Vec::new(),
+            settings: ProducerSettings::default(),
+            rate: 30.0,
+            count: None,
+        },
+        running: true,
+        sent: acked,
+        acked,
+        failed: 0,
+        last_error: None,
+        producer_id: ProducerId(4),
+        latency_ms: 1.2,
+    }
+}
+
+/// The view's part of a window.
+fn middle(size: egui::Vec2) -> Rect {
+    Rect::from_min_max(
+        pos2(size::NAV, size::TOP_BAR),
+        pos2(size.x - size::INSPECTOR, size.y - size::TIMELINE),
+    )
+}
+
+/// Which of the keys' hues are painted within a part of the window.
+fn hues(window: &Window, part: Rect) -> BTreeSet<usize> {
+    let theme = Theme::for_mode(true);
+    let mut found = BTreeSet::new();
+    let mut see = |color: Color32| found.extend(theme.keys.iter().position(|key| *key == color));
+    let mut shapes: Vec<&Shape> = window
+        .output()
+        .shapes
+        .iter()
+        .map(|one| &one.shape)
+        .collect();
+    while let Some(shape) = shapes.pop() {
+        match shape {
+            Shape::Vec(more) => shapes.extend(more),
+            Shape::Rect(rect) if part.contains(rect.rect.center()) => see(rect.fill),
+            Shape::Mesh(mesh) => {
+                let inside = mesh
+                    .vertices
+                    .iter()
+                    .filter(|vertex| part.contains(vertex.pos));
+                inside.for_each(|vertex| see(vertex.color));
+            }
+            _ => {}
+        }
+    }
+    found
+}
+
+/// Where the records of the Cluster picture are.
+fn replicas(window: &Window) -> Rect {
+    let rows = window.query_all_by_label_contains(" on broker ");
+    rows.map(|row| row.rect()).reduce(Rect::union).unwrap()
+}
+
+fn followed(window: &mut Window) -> Option<String> {
+    let keys = &window.state_mut().state_mut().record_keys;
+    keys.followed().map(|key| key.name.clone())
+}
+
+fn records_of_cars(window: &mut Window) {
+    let state = window.state_mut().state_mut();
+    state.open_topic("cars");
+    let choices = TopicChoices {
+        tab: TopicTab::Records,
+        ..TopicChoices::default()
+    };
+    state.set_choices("cars", choices);
+    for _ in 0..4 {
+        window.step();
+    }
+}
+
+#[test]
+fn a_key_is_followed_through_every_view_until_escape() {
+    let mut window = open(&cars(), SIZES[0], true, |_| {});
+    show(&mut window);
+    assert!(
+        hues(&window, replicas(&window)).len() > 4,
+        "keys in view differ"
+    );
+    let legend = window.query_all_by_label_contains("Follow key ");
+    let names: Vec<String> = legend
+        .filter_map(|one| one.accesskit_node().label())
+        .collect();
+    window.get_by_label(&names[1]).click();
+    window.run();
+    let key = followed(&mut window).expect("a key of the legend");
+    assert_eq!(names[1], format!("Follow key {key}"));
+    let alone = hues(&window, replicas(&window));
+    assert_eq!(alone.len(), 1, "everything else steps back");
+    // In the lanes of its topic, and among the records found there.
+    log_of(&mut window, "cars", Selection::Nothing);
+    let lanes = window.get_by_label_contains("Log lanes of cars, ").rect();
+    assert_eq!(hues(&window, lanes), alone);
+    records_of_cars(&mut window);
+    let rows = middle(SIZES[0]).with_min_y(200.0);
+    assert_eq!(hues(&window, rows), alone);
+    // It is named everywhere, and Escape does nothing else first.
+    for view in [ViewKey::Storage, ViewKey::Groups, ViewKey::Topics] {
+        window.state_mut().state_mut().go_to(view);
+        window.run();
+        window.get_by_label(&format!("Stop following key {key}"));
+    }
+    window.key_press(Key::Escape);
+    window.run();
+    assert_eq!(followed(&mut window), None);
+    let open = window.state_mut().state_mut().open_topic.clone();
+    assert_eq!(open.as_deref(), Some("cars"));
+    assert!(hues(&window, rows).len() > 4);
+}
+
+#[test]
+fn a_key_is_followed_among_the_records_a_consumer_read_last() {
+    let mut window = open(&consumers::running(), SIZES[0], true, |state| {
+        state.go_to(ViewKey::Groups);
+        state.form_panel = Some(FormPanel::Consume);
+        state.consume.page = Page::Running;
+    });
+    let panel = Rect::everything_right_of(SIZES[0].x - size::INSPECTOR);
+    assert!(hues(&window, panel).len() > 1);
+    let newest = Arc::clone(&consumers::running().latest().consumers[0].newest);
+    let key = RecordKey {
+        hash: newest[0].key_hash.unwrap(),
+        name: "customer".into(),
+    };
+    window.state_mut().state_mut().record_keys.follow(key);
+    window.run();
+    assert_eq!(hues(&window, panel).len(), 1);
+}
+
+#[test]
+fn keys_are_followed_by_key_from_the_palette_and_from_a_record() {
+    let mut window = open(&cars(), SIZES[0], true, |_| {});
+    show(&mut window);
+    window.key_press(Key::Y);
+    window.run();
+    let first = followed(&mut window).expect("the first of the legend");
+    window.key_press(Key::Y);
+    window.run();
+    assert_ne!(followed(&mut window), Some(first.clone()));
+    palette(&mut window, &format!("follow key {first}"));
+    assert_eq!(followed(&mut window), Some(first.clone()));
+    // The chip ends it, and so does the legend.
+    window
+        .get_by_label(&format!("Stop following key {first}"))
+        .click();
+    window.run();
+    assert_eq!(followed(&mut window), None);
+    a_second_later(&mut window);
+    for expected in [Some(first.clone()), None] {
+        window.get_by_label(&format!("Follow key {first}")).click();
+        window.run();
+        assert_eq!(followed(&mut window), expected);
+        a_second_later(&mut window);
+    }
+    let (partition, end) = (PartitionIndex(1), 1_200);
+    let keyed = (end..)
+        .map(Offset)
+        .find(|offset| crate::fixture::key_at(partition, *offset, 3).is_some());
+    let offset = keyed.unwrap();
+    let record = Selection::Record("cars".into(), partition, offset);
+    window.state_mut().state_mut().select(record);
+    a_second_later(&mut window);
+    window.get_by_label("Follow this key").click();
+    window.run();
+    let key = crate::fixture::key_at(partition, offset, 3);
+    assert_eq!(followed(&mut window).as_deref(), key);
+    a_second_later(&mut window);
+    window.get_by_label("Stop following").click();
+    window.run();
+    window.key_press_modifiers(Modifiers::SHIFT, Key::Y);
+    window.run();
+    assert_eq!(followed(&mut window).as_deref(), key);
+}
+
+#[test]
+fn the_legend_names_as_many_keys_as_have_room_and_offers_the_rest() {
+    let named = |size| {
+        let mut window = open(&cars(), size, true, |_| {});
+        show(&mut window);
+        let names = window.query_all_by_label_contains("Follow key ").count();
+        let rest = window.get_by_label_contains("Keys: ");
+        let rest = rest.accesskit_node().label().unwrap();
+        (names, rest, window)
+    };
+    let (wide, rest, _) = named(SIZES[0]);
+    assert!(wide >= 3, "{wide}");
+    assert_eq!(rest, format!("Keys: {} more", 12 - wide));
+    let (narrow, rest, mut window) = named(SIZES[2]);
+    assert!(narrow < wide, "{narrow} of {wide}");
+    window.get_by_label(&rest).click();
+    window.run();
+    // Every key is offered where no name has room, those without a hue, too.
+    window.get_by_label("light-7").click();
+    window.run();
+    assert_eq!(followed(&mut window).as_deref(), Some("light-7"));
+}
+
+#[test]
+fn producers_stand_left_and_groups_right_of_the_brokers() {
+    let mut window = open(&cars(), SIZES[0], true, |_| {});
+    show(&mut window);
+    let writes = "Producer cars east, writes 30/s to cars, connected to brokers 1, 2 and 3";
+    let reads = "Group archive, reads cars · 1 member, lag 303, from brokers 1, 2 and 3";
+    let card = window
+        .get_by_label_contains("Broker 1 in the cluster: ")
+        .rect();
+    let east = window.get_by_label_contains(writes).rect();
+    let archive = window.get_by_label_contains(reads).rect();
+    assert!(east.right() < card.left() && card.right() < archive.left());
+    window.get_by_label_contains("Group alerts, reads cars · 2 members, lag 0");
+    window.get_by_label_contains("Client python app, connected to brokers 1, 2 and 3");
+    assert!(
+        window
+            .query_by_label_contains("Client klar-consumer")
+            .is_none()
+    );
+    window.get_by_label_contains(writes).click();
+    window.run();
+    let selected = window.state_mut().state_mut().selection.clone();
+    assert_eq!(selected, Selection::Producer(1));
+    window.get_by_label_contains(reads).click();
+    window.run();
+    let selected = window.state_mut().state_mut().selection.clone();
+    assert_eq!(selected, Selection::Group("archive".into()));
+    // Where the cards would get too narrow, nobody stands beside them.
+    let mut window = open(&cars(), SIZES[1], true, |_| {});
+    show(&mut window);
+    assert!(window.query_by_label_contains("Group archive, ").is_none());
+}
+
+#[test]
+fn many_groups_leave_room_to_count_the_rest() {
+    let fixture = healthy(vec![made("load", 9, 90_000, 500.0)], 3, 3).with_groups(|picture| {
+        let one = |n: i32| {
+            let members = match n % 2 {
+                0 => Vec::new(),
+                _ => vec![groups::member("worker", &["load"], &[("load", &[0, 1, 2])])],
+            };
+            Arc::new(groups::group(&format!("group-{n:02}"), members))
+        };
+        picture.groups = (0..40).map(one).collect();
+    });
+    let mut window = open(&fixture, SIZES[0], true, |_| {});
+    show(&mut window);
+    let shown = window.query_all_by_label_contains("Group group-");
+    let idle = window.query_all_by_label_contains("no members").count();
+    let shown = shown.count();
+    assert!(
+        (4..20).contains(&shown) && idle == 0,
+        "{shown} groups, {idle} idle"
+    );
+    assert!(crate::legible::is_in_sight(
+        &window,
+        &format!("and {} more", 40 - shown)
+    ));
+    look(&mut window, "keys-many-groups", true, SIZES[0]);
+}
+
+/// Nothing in the view is cut off or lies over something else.
+fn look(window: &mut Window, name: &str, dark: bool, size: egui::Vec2) {
+    let faults = faults_within(window, middle(size));
+    save(window, name, dark, size);
+    assert!(
+        faults.is_empty(),
+        "{name}, dark {dark}, {size}: {faults:#?}"
+    );
+}
+
+#[test]
+fn keys_and_those_beside_the_brokers_in_every_theme_and_size() {
+    for dark in [true, false] {
+        for size in SIZES {
+            let mut window = open(&cars(), size, dark, |_| {});
+            show(&mut window);
+            look(&mut window, "keys-cluster", dark, size);
+            let key = RecordKey::of(b"bike-20");
+            window.state_mut().state_mut().record_keys.follow(key);
+            window.run();
+            look(&mut window, "keys-followed", dark, size);
+            log_of(&mut window, "cars", Selection::Nothing);
+            look(&mut window, "keys-log-followed", dark, size);
+            window.key_press(Key::Escape);
+            window.run();
+            look(&mut window, "keys-log", dark, size);
+        }
+    }
+}

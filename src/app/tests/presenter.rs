@@ -1,0 +1,191 @@
+//! Presenter mode on projectors: what the audience can read, and what it is shown of keys and clicks.
+
+use egui::{Key, Modifiers, Shape, Vec2, pos2};
+use egui_kittest::kittest::Queryable;
+use klar_app::state::{Selection, ViewKey};
+use klar_app::theme;
+use klar_base::ids::BrokerId;
+use klar_inspect::Command;
+
+use crate::fixture::Fixture;
+use crate::legible::faults;
+use crate::lessons::at_a_question;
+use crate::rig::{Window, open, pictures_are_wanted, press_on_view, save};
+use crate::three_brokers;
+
+/// A lecture hall's and a meeting room's.
+const PROJECTORS: [Vec2; 2] = [Vec2::new(1920.0, 1080.0), Vec2::new(1280.0, 720.0)];
+/// What a capital letter has of the screen's height, at least: eight minutes of arc from six screen heights away, where
+/// the last row sits.
+const LEGIBLE: f32 = 1.0 / 70.0;
+/// How high capitals are in both of klar's fonts, in font sizes.
+const CAPITAL: f32 = 0.73;
+
+fn present(fixture: &Fixture, size: Vec2, dark: bool) -> Window {
+    let mut window = open(fixture, size, dark, |state| state.go_to(ViewKey::Cluster));
+    window.key_press(Key::F5);
+    for _ in 0..4 {
+        window.step();
+    }
+    window
+}
+
+#[test]
+fn everything_is_legible_from_the_last_row() {
+    for size in PROJECTORS {
+        for fixture in [
+            three_brokers::shop(),
+            crate::cluster::healthy(crate::cluster::orders(), 3, 3),
+        ] {
+            let window = present(&fixture, size, true);
+            let screen = window.ctx.content_rect();
+            assert!(
+                (screen.aspect_ratio() - size.x / size.y).abs() < 0.01,
+                "{screen:?}"
+            );
+            let mut texts = 0;
+            for clipped in &window.output().shapes {
+                let Shape::Text(text) = &clipped.shape else {
+                    continue;
+                };
+                for section in &text.galley.job.sections {
+                    let share = section.format.font_id.size * CAPITAL / screen.height();
+                    assert!(
+                        share >= LEGIBLE,
+                        "{size:?}: {:?} has {share}",
+                        text.galley.text()
+                    );
+                    texts += 1;
+                }
+            }
+            assert!(texts > 20, "{texts} texts");
+            assert_eq!(faults(&window), Vec::<String>::new(), "{size:?}");
+        }
+    }
+}
+
+#[test]
+fn f5_and_escape_end_it_and_everything_is_as_before() {
+    let mut window = present(&three_brokers::shop(), PROJECTORS[0], true);
+    assert!(window.ctx.zoom_factor() > 1.5);
+    for gone in ["Search", "Add a broker", "Bootstrap"] {
+        assert!(window.query_by_label(gone).is_none(), "{gone}");
+    }
+    for end in [Key::Escape, Key::F5] {
+        window.key_press(end);
+        window.run();
+        assert!(!window.state_mut().state_mut().presenting.is_on);
+        assert_eq!(window.ctx.zoom_factor(), 1.0);
+        window.get_by_label("Search");
+        window.key_press(Key::F5);
+        window.run();
+    }
+}
+
+#[test]
+fn keys_are_shown_with_what_they_do_and_nothing_that_is_typed() {
+    let fixture = three_brokers::shop();
+    let mut window = present(&fixture, PROJECTORS[1], true);
+    window
+        .state_mut()
+        .state_mut()
+        .select(Selection::Broker(BrokerId(1)));
+    press_on_view(&mut window, Modifiers::NONE, Key::K);
+    let kill = Command::KillBroker {
+        broker: BrokerId(1),
+    };
+    assert_eq!(fixture.commands(), [kill]);
+    window.get_by_label("kill broker 1");
+    for _ in 0..9 {
+        window.step();
+    }
+    assert!(
+        window.query_by_label("kill broker 1").is_none(),
+        "two seconds are over"
+    );
+    window.key_press_modifiers(Modifiers::COMMAND, Key::K);
+    window.run();
+    for key in [Key::Z, Key::Q] {
+        window.key_press(key);
+        window.event(egui::Event::Text(key.name().to_lowercase()));
+        window.run();
+    }
+    let shown = window.state_mut().state_mut().presenting.clone();
+    let shown: Vec<&str> = shown.pressed().map(|key| key.keys.as_str()).collect();
+    assert!(!shown.contains(&"Z") && !shown.contains(&"Q"), "{shown:?}");
+}
+
+#[test]
+fn arrow_keys_go_through_an_experiment() {
+    let mut window = at_a_question(PROJECTORS[0], true);
+    let guessed = |window: &mut Window| {
+        let course = window.state_mut().state_mut().lessons.course().unwrap();
+        course.run.guessed()
+    };
+    for key in [
+        Key::F5,
+        Key::ArrowDown,
+        Key::ArrowDown,
+        Key::ArrowDown,
+        Key::ArrowUp,
+    ] {
+        window.key_press(key);
+        window.run();
+    }
+    assert_eq!(guessed(&mut window), None);
+    assert_eq!(faults(&window), Vec::<String>::new());
+    window.key_press(Key::ArrowRight);
+    window.run();
+    assert_eq!(
+        guessed(&mut window),
+        Some(1),
+        "there are three answers, from 0 on"
+    );
+}
+
+#[test]
+fn a_click_is_ringed_for_a_moment() {
+    let mut window = present(&three_brokers::shop(), PROJECTORS[1], true);
+    let at = pos2(40.0, 300.0);
+    let is_ringed = |window: &Window| {
+        let mut shapes = window.output().shapes.iter();
+        shapes.any(|clipped| matches!(&clipped.shape, Shape::Circle(ring) if ring.center == at))
+    };
+    window.hover_at(at);
+    window.step();
+    window.drag_at(at);
+    window.step();
+    assert!(is_ringed(&window));
+    window.drop_at(at);
+    for _ in 0..4 {
+        window.step();
+    }
+    assert!(!is_ringed(&window));
+}
+
+#[test]
+fn presenter_in_both_themes_on_both_projectors() {
+    if !pictures_are_wanted() {
+        return;
+    }
+    for dark in [true, false] {
+        for size in PROJECTORS {
+            let mut window = present(&three_brokers::shop(), size, dark);
+            window
+                .state_mut()
+                .state_mut()
+                .select(Selection::Broker(BrokerId(3)));
+            press_on_view(&mut window, Modifiers::SHIFT, Key::K);
+            save(&mut window, "presenter", dark, size);
+            let mut window = at_a_question(size, dark);
+            window.key_press(Key::F5);
+            window.run();
+            save(&mut window, "presenter-lesson", dark, size);
+        }
+    }
+    assert_eq!(
+        theme::font::MONO_SMALL,
+        11.0,
+        "the smallest letters, which the window is enlarged for"
+    );
+}

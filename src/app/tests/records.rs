@@ -1,0 +1,488 @@
+//! Records that come from files and go to files: the dialogs, a file dropped on a topic, and the lines that say how far
+//! they are.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use egui_kittest::kittest::Queryable;
+use klar_app::state::notices::Say;
+use klar_app::state::{Dialog, TopicChoices, TopicTab, ViewKey};
+use klar_base::ids::Time;
+use klar_inspect::*;
+
+use crate::fixture::{Fixture, NOW_MS};
+use crate::rig::{SIZES, Window, a_second_later, open, pictures, type_over};
+
+fn transfer(id: u64, way: TransferWay, state: TransferState) -> TransferSnapshot {
+    TransferSnapshot {
+        id,
+        way,
+        topic: "orders".into(),
+        file: "/home/ada/2026/orders.csv".into(),
+        since: Time::from_ms(NOW_MS - 20_000),
+        records: 12_400,
+        done: 250,
+        of: 1_000,
+        outcome: match &state {
+            TransferState::Running => String::new(),
+            TransferState::Failed(failure) => failure.sentence(),
+            _ => "12,400 records of orders.csv written to orders.".into(),
+        },
+        state,
+    }
+}
+
+fn wrong_line() -> Failure {
+    Failure {
+        name: "WRONG_RECORD".into(),
+        what: "orders.csv, line 17, column price: `abc` is not a number. Nothing was written"
+            .into(),
+        what_to_do: "Keep the column as text, or correct the field".into(),
+    }
+}
+
+/// A shop with these transfers.
+fn shop_with(transfers: Vec<TransferSnapshot>) -> Fixture {
+    let fixture = Fixture::shop();
+    fixture.edit(move |picture| picture.transfers = transfers.clone());
+    fixture
+}
+
+fn shows(window: &Window, text: &str) -> bool {
+    window.query_by_label_contains(text).is_some()
+}
+
+#[test]
+fn transfers_in_every_theme_and_size() {
+    let fixture = shop_with(vec![
+        transfer(1, TransferWay::Import, TransferState::Failed(wrong_line())),
+        transfer(2, TransferWay::Import, TransferState::Complete),
+        transfer(3, TransferWay::Export, TransferState::Running),
+    ]);
+    pictures("transfers", &fixture, |_| {});
+}
+
+#[test]
+fn an_import_under_way_is_cancelled_from_any_view() {
+    let running = transfer(7, TransferWay::Import, TransferState::Running);
+    let fixture = shop_with(vec![running]);
+    let mut window = open(&fixture, SIZES[0], true, |state| {
+        state.go_to(ViewKey::Timeline);
+    });
+    window.get_by_label("25 % · ≈ 60 s left · 12,400 records");
+    window
+        .get_by_label("Cancel the import of orders.csv")
+        .click();
+    window.run();
+    assert_eq!(fixture.commands(), [Command::CancelTransfer { id: 7 }]);
+}
+
+#[test]
+fn imported_records_are_a_click_away() {
+    let fixture = shop_with(vec![transfer(
+        7,
+        TransferWay::Import,
+        TransferState::Complete,
+    )]);
+    let mut window = open(&fixture, SIZES[0], true, |_| {});
+    window.get_by_label("12,400 records of orders.csv written to orders.");
+    window.get_by_label("Open the topic").click();
+    window.run();
+    let state = window.state_mut().state_mut();
+    assert_eq!(state.open_topic.as_deref(), Some("orders"));
+    assert_eq!(state.tab(), Some(TopicTab::Records));
+    let sent = fixture.commands();
+    assert!(matches!(&sent[..], [Command::Browse(query)] if query.topic == "orders"));
+    a_second_later(&mut window);
+    assert!(!shows(&window, "Imported orders.csv"));
+}
+
+#[test]
+fn a_failure_is_shown_once_until_it_is_closed() {
+    let failed = transfer(7, TransferWay::Import, TransferState::Failed(wrong_line()));
+    let fixture = shop_with(vec![failed.clone()]);
+    let mut window = open(&fixture, SIZES[0], true, |_| {});
+    window
+        .state_mut()
+        .notices_mut()
+        .expect(CommandId(1), Say::Everything);
+    fixture.edit(move |picture| {
+        picture.transfers = vec![failed.clone()];
+        picture.outcomes = vec![Outcome {
+            id: CommandId(1),
+            result: Err(wrong_line()),
+        }];
+    });
+    window.run();
+    // `get` refuses a second one.
+    window.get_by_label_contains("column price: `abc` is not a number");
+    window
+        .get_by_label("Close: Import of orders.csv failed")
+        .click();
+    window.run();
+    a_second_later(&mut window);
+    assert!(!shows(&window, "is not a number"));
+}
+
+/// A file that was dragged over the window.
+#[derive(Debug)]
+struct Dragged(PathBuf);
+
+impl egui::DroppedFile for Dragged {
+    fn path(&self) -> &Path {
+        &self.0
+    }
+
+    fn bytes(&self) -> Result<Vec<u8>, String> {
+        std::fs::read(&self.0).map_err(|error| error.to_string())
+    }
+}
+
+/// Drags a file to a place, and drops it there.
+fn drop_at(window: &mut Window, file: &Path, at: egui::Pos2) {
+    hover(window, file, at);
+    window.input_mut().hovered_files.clear();
+    let dropped = Arc::new(Dragged(file.to_owned()));
+    window.input_mut().dropped_files.push(dropped);
+    window.step();
+    window.run();
+}
+
+fn hover(window: &mut Window, file: &Path, at: egui::Pos2) {
+    window.hover_at(at);
+    let hovered = egui::HoveredFile {
+        path: Some(file.to_owned()),
+        ..egui::HoveredFile::default()
+    };
+    window.input_mut().hovered_files = vec![hovered];
+    window.step();
+    window.step();
+}
+
+/// The middle of a topic's row in the navigation.
+fn row_of(window: &Window, topic: &str) -> egui::Pos2 {
+    let name = format!("{topic}, ");
+    let mut rows = window.query_all_by_label_contains(&name);
+    rows.next().unwrap().rect().center()
+}
+
+/// A file of this name with this text.
+fn file(dir: &tempfile::TempDir, name: &str, text: &str) -> PathBuf {
+    let path = dir.path().join(name);
+    std::fs::write(&path, text).unwrap();
+    path
+}
+
+const ORDERS: &str = "id,sku,qty,time\n7,bike-17,2,2026-11-21 09:30\n8,bell-3,1,2026-11-21 09:31\n";
+
+/// The disk answers within so much on a busy machine.
+const ANSWERED_WITHIN: Duration = Duration::from_secs(20);
+
+fn wait_for(window: &mut Window, text: &str) {
+    let began = Instant::now();
+    loop {
+        window.run();
+        if shows(window, text) {
+            return;
+        }
+        assert!(began.elapsed() < ANSWERED_WITHIN, "never said: {text}");
+        std::thread::sleep(Duration::from_millis(5));
+    }
+}
+
+/// A window with the dialog open on a file, for orders.
+fn importing(fixture: &Fixture, path: &Path) -> Window {
+    let path = path.to_owned();
+    open(fixture, SIZES[0], true, |state| {
+        state.dialog = Some(Dialog::ImportRecords(Some(path), Some("orders".into())));
+    })
+}
+
+#[test]
+fn importing_in_every_theme_and_size() {
+    let dir = tempfile::tempdir().unwrap();
+    let text = "Orders of November\n\nid;sku;qty;time;note\n7;bike-17;2;21.11.2026 09:30;gift wrap\n\
+                8;bell-3;1;21.11.2026 09:31;\n9;lamp-9;x;21.11.2026 09:32;\n";
+    let path = file(&dir, "orders.csv", text);
+    pictures("import-records", &Fixture::shop(), |window| {
+        let dialog = Dialog::ImportRecords(Some(path.clone()), Some("orders".into()));
+        window.state_mut().state_mut().dialog = Some(dialog);
+        wait_for(window, "Line 4: key 7");
+    });
+    let wrong = "id,qty\n7,2\n8,many\n";
+    let path = file(&dir, "wrong.csv", wrong);
+    pictures("import-wrong", &Fixture::shop(), |window| {
+        let dialog = Dialog::ImportRecords(Some(path.clone()), Some("returns".into()));
+        window.state_mut().state_mut().dialog = Some(dialog);
+        wait_for(window, "Line 2: key 7");
+        choose(window, "qty becomes: In the value", "As a number");
+        wait_for(window, "is not a number");
+    });
+    pictures("import-empty", &Fixture::shop(), |window| {
+        window.state_mut().state_mut().dialog = Some(Dialog::ImportRecords(None, None));
+    });
+}
+
+/// Opens a list of choices and chooses one.
+fn choose(window: &mut Window, list: &str, choice: &str) {
+    window.get_by_label(list).click();
+    window.run();
+    window.get_by_label(choice).click();
+    window.run();
+}
+
+#[test]
+fn a_file_dropped_on_a_topic_is_imported_into_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = file(&dir, "orders.csv", ORDERS);
+    let fixture = Fixture::shop();
+    let mut window = open(&fixture, SIZES[0], true, |_| {});
+    let at = row_of(&window, "payments");
+    hover(&mut window, &path, at);
+    window.get_by_label("Import orders.csv into payments");
+    drop_at(&mut window, &path, at);
+    wait_for(&mut window, "Line 2: key 7");
+    assert_eq!(fixture.commands(), []);
+    window.get_by_label("Import").click();
+    window.run();
+    match &fixture.commands()[..] {
+        [Command::ImportRecords(plan)] => {
+            assert_eq!((plan.topic.as_str(), &plan.file), ("payments", &path));
+            let columns = plan.reading.columns.iter().flatten();
+            let uses: Vec<ColumnUse> = columns.map(|column| column.is).collect();
+            use ColumnUse::{Key, Member, Timestamp};
+            assert_eq!(uses, [Key, Member, Member, Timestamp]);
+        }
+        sent => panic!("{sent:?}"),
+    }
+    assert_eq!(window.state_mut().state_mut().dialog, None);
+}
+
+#[test]
+fn what_a_column_becomes_is_changed_and_shown_at_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = file(&dir, "orders.csv", ORDERS);
+    let fixture = Fixture::shop();
+    let mut window = importing(&fixture, &path);
+    wait_for(&mut window, r#""qty":"2""#);
+    choose(&mut window, "qty becomes: In the value", "As a number");
+    wait_for(&mut window, r#""qty":2"#);
+    choose(&mut window, "sku becomes: In the value", "Key");
+    wait_for(&mut window, "Line 2: key bike-17");
+    window.get_by_label("id becomes: In the value");
+    window.get_by_label("Import").click();
+    window.run();
+    let sent = fixture.commands();
+    let [Command::ImportRecords(plan)] = &sent[..] else {
+        panic!("{sent:?}");
+    };
+    let columns = plan.reading.columns.as_ref().unwrap();
+    assert_eq!(columns[1].is, ColumnUse::Key);
+    assert_eq!(columns[2].is, ColumnUse::Number);
+}
+
+#[test]
+fn a_wrong_line_is_named_and_nothing_is_sent_before_it_is_left_out() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = file(&dir, "orders.csv", "id,qty\n7,2\n8,many\n9,3\n");
+    let fixture = Fixture::shop();
+    let mut window = importing(&fixture, &path);
+    wait_for(&mut window, "Line 2: key 7");
+    choose(&mut window, "qty becomes: In the value", "As a number");
+    wait_for(&mut window, "Line 3, column qty: `many` is not a number");
+    window.get_by_label("Import").click();
+    window.run();
+    assert_eq!(fixture.commands(), []);
+    window.get_by_label("what cannot be read").click();
+    window.run();
+    a_second_later(&mut window);
+    window.get_by_label("Import").click();
+    window.run();
+    let sent = fixture.commands();
+    assert!(
+        matches!(&sent[..], [Command::ImportRecords(plan)] if plan.skip_wrong),
+        "{sent:?}"
+    );
+}
+
+#[test]
+fn a_file_corrected_in_another_program_is_read_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = file(&dir, "orders.csv", "key,value,partition\n7,bike,x\n");
+    let mut window = importing(&Fixture::shop(), &path);
+    wait_for(&mut window, "`x` is not a partition");
+    file(&dir, "orders.csv", "key,value,partition\n7,bike,0\n");
+    window.event(egui::Event::WindowFocused(true));
+    wait_for(&mut window, "Line 2: key 7");
+    assert!(!shows(&window, "is not a partition"));
+    // So is one that was corrected while the dialog was closed.
+    window.state_mut().state_mut().dialog = None;
+    window.run();
+    file(&dir, "orders.csv", "key,value,partition\n8,bell,0\n");
+    let dialog = Dialog::ImportRecords(Some(path), Some("orders".into()));
+    window.state_mut().state_mut().dialog = Some(dialog);
+    wait_for(&mut window, "Line 2: key 8");
+}
+
+#[test]
+fn a_new_topic_gets_the_partitions_that_the_imported_file_names() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = file(&dir, "returns.csv", "key,value,partition\n7,bike,11\n");
+    let fixture = Fixture::shop();
+    let mut window = open(&fixture, SIZES[0], true, |state| {
+        state.dialog = Some(Dialog::ImportRecords(Some(path), Some("returns".into())));
+    });
+    wait_for(&mut window, "Line 2: key 7");
+    window.get_by_label("Import").click();
+    window.run();
+    let sent = fixture.commands();
+    assert!(
+        matches!(&sent[..], [Command::CreateTopic { partitions: 12, .. }]),
+        "{sent:?}"
+    );
+}
+
+#[test]
+fn a_new_topic_is_created_before_records_are_written_to_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = file(&dir, "returns.csv", ORDERS);
+    let fixture = Fixture::shop();
+    let mut window = open(&fixture, SIZES[0], true, |_| {});
+    // Nothing takes files there, so the dialog asks for the topic.
+    drop_at(&mut window, &path, egui::pos2(700.0, 20.0));
+    wait_for(&mut window, "Line 2: key 7");
+    window.get_by_label("Choose a topic, or name a new one.");
+    assert!(window.get_by_label("Topic to write to").is_focused());
+    window
+        .get_by_label("Topic to write to")
+        .type_text("returns");
+    window.run();
+    window.get_by_label("Import").click();
+    window.run();
+    let sent = fixture.commands();
+    assert!(
+        matches!(&sent[..], [Command::CreateTopic { name, .. }] if name == "returns"),
+        "{sent:?}"
+    );
+    fixture.edit(|picture| {
+        picture.outcomes = vec![Outcome {
+            id: CommandId(1),
+            result: Ok(Done::default()),
+        }];
+    });
+    window.run();
+    let sent = fixture.commands();
+    assert!(
+        matches!(&sent[1..], [Command::ImportRecords(plan)] if plan.topic == "returns"),
+        "{sent:?}"
+    );
+    assert_eq!(window.state_mut().state_mut().dialog, None);
+}
+
+#[test]
+fn nothing_is_dropped_into_the_past_or_onto_an_internal_topic() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = file(&dir, "orders.csv", ORDERS);
+    let mut window = open(&Fixture::shop(), SIZES[0], true, |state| {
+        state.remembered.internal_topics = true;
+    });
+    let at = row_of(&window, "__consumer_offsets");
+    hover(&mut window, &path, at);
+    window.get_by_label("This topic is internal: only brokers write to it.");
+    drop_at(&mut window, &path, at);
+    assert_eq!(window.state_mut().state_mut().dialog, None);
+    window.state_mut().state_mut().turn_presenting();
+    window.run();
+    drop_at(&mut window, &path, egui::pos2(400.0, 200.0));
+    assert_eq!(window.state_mut().state_mut().dialog, None);
+    window.get_by_label("End the presentation first: F5.");
+}
+
+#[test]
+fn exporting_in_every_theme_and_size() {
+    pictures("export-records", &Fixture::shop(), |window| {
+        let dialog = Dialog::ExportRecords("orders".into(), None);
+        window.state_mut().state_mut().dialog = Some(dialog);
+        window.run();
+        window.get_by_label("From: Offset").click();
+        window.run();
+        type_over(window, "From offset", "300");
+        type_over(window, "File to write", "/home/ada/orders.csv");
+    });
+}
+
+#[test]
+fn the_hits_of_a_search_are_exported_to_a_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("bikes.jsonl");
+    let fixture = Fixture::shop();
+    let mut window = open(&fixture, SIZES[0], true, |state| {
+        state.open_topic("orders");
+        let choices = TopicChoices {
+            tab: TopicTab::Records,
+            ..TopicChoices::default()
+        };
+        state.set_choices("orders", choices);
+    });
+    type_over(&mut window, "Filter records", "bike");
+    window.key_press(egui::Key::Enter);
+    window.run();
+    window.get_by_label("Export").click();
+    window.run();
+    type_over(&mut window, "File to write", path.to_str().unwrap());
+    a_second_later(&mut window);
+    let buttons = window.get_all_by_label("Export").collect::<Vec<_>>();
+    buttons.last().unwrap().click();
+    let began = Instant::now();
+    let plan = loop {
+        window.run();
+        if let Some(Command::ExportRecords(plan)) = fixture.commands().pop() {
+            break plan;
+        }
+        assert!(began.elapsed() < ANSWERED_WITHIN, "never sent");
+        std::thread::sleep(Duration::from_millis(5));
+    };
+    assert_eq!((plan.filter.as_str(), &plan.file), ("bike", &path));
+    assert!(plan.in_key && plan.in_value && !plan.replace);
+    assert_eq!(window.state_mut().state_mut().dialog, None);
+}
+
+#[test]
+fn a_file_that_is_there_is_replaced_only_if_that_is_wanted() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = file(&dir, "orders.csv", "mine");
+    let fixture = Fixture::shop();
+    let mut window = open(&fixture, SIZES[0], true, |state| {
+        state.dialog = Some(Dialog::ExportRecords("orders".into(), None));
+    });
+    type_over(&mut window, "File to write", path.to_str().unwrap());
+    window.get_by_label("Export").click();
+    wait_for(&mut window, "orders.csv is there already.");
+    assert_eq!(fixture.commands(), []);
+    window.get_by_label("Replace it").click();
+    window.run();
+    let sent = fixture.commands();
+    assert!(
+        matches!(&sent[..], [Command::ExportRecords(plan)] if plan.replace),
+        "{sent:?}"
+    );
+}
+
+#[test]
+fn old_records_are_not_lost_to_retention() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = file(&dir, "orders.csv", &ORDERS.replace("2026-11", "2019-11"));
+    let fixture = Fixture::shop();
+    let mut window = importing(&fixture, &path);
+    wait_for(&mut window, "Retention would soon delete them");
+    window.get_by_label("Keep them for ever").click();
+    window.run();
+    window.get_by_label("Import").click();
+    window.run();
+    let sent = fixture.commands();
+    assert!(
+        matches!(&sent[..], [Command::AlterTopic { name, .. }] if name == "orders"),
+        "{sent:?}"
+    );
+}

@@ -1,0 +1,288 @@
+//! The window on a remote cluster: it shows only what is reported, and asks only for the rows in view.
+
+mod gate;
+mod live;
+pub mod made_up;
+
+use std::sync::Arc;
+
+use egui::{Shape, Vec2};
+use egui_kittest::kittest::Queryable;
+use klar_app::App;
+use klar_app::history::History;
+use klar_app::query::census::Census;
+use klar_app::query::words::{self, Here};
+use klar_app::state::*;
+use klar_base::ids::{BrokerId, PartitionIndex, Time};
+use klar_inspect::{Absent, ClusterSnapshot, Fact, RemoteState, Reported, Sight};
+use klar_source::Source;
+
+use self::made_up::{FIRST, blank, failure, large, shop};
+use crate::fixture::{Fixture, NOW_MS};
+use crate::rig::{SIZES, Window, pictures_are_wanted, save, window_on};
+
+type Show = fn(&mut UiState);
+
+/// Every page, with something selected for the inspector.
+pub const PAGES: [(&str, Show); 23] = [
+    ("connection", |state| state.go_to(ViewKey::Start)),
+    ("map", |state| cluster(state, ClusterTab::Map)),
+    ("brokers", |state| cluster(state, ClusterTab::Brokers)),
+    ("unhealthy", |state| cluster(state, ClusterTab::Unhealthy)),
+    ("quorum", |state| cluster(state, ClusterTab::Quorum)),
+    ("moves", |state| cluster(state, ClusterTab::Moves)),
+    ("broker", |state| broker(state, BrokerTab::Replicas)),
+    ("settings", |state| broker(state, BrokerTab::Settings)),
+    ("directories", |state| broker(state, BrokerTab::Files)),
+    ("topics", |state| {
+        state.go_to(ViewKey::Topics);
+        state.select(Selection::Topic("orders".into()));
+    }),
+    ("log", |state| topic(state, TopicTab::Log)),
+    ("records", |state| topic(state, TopicTab::Records)),
+    ("partitions", |state| topic(state, TopicTab::Segments)),
+    ("config", |state| topic(state, TopicTab::Config)),
+    ("groups", |state| state.go_to(ViewKey::Groups)),
+    ("assignment", |state| group(state, GroupTab::Assignment)),
+    ("offsets", |state| group(state, GroupTab::Offsets)),
+    ("rebalances", |state| group(state, GroupTab::Rebalances)),
+    ("reset", |state| {
+        group(state, GroupTab::Offsets);
+        state.open_reset("billing");
+    }),
+    ("clients", |state| state.go_to(ViewKey::Clients)),
+    ("transactions", UiState::open_transactions),
+    ("storage", |state| state.go_to(ViewKey::Storage)),
+    ("timeline", |state| state.go_to(ViewKey::Timeline)),
+];
+
+fn cluster(state: &mut UiState, tab: ClusterTab) {
+    state.go_to(ViewKey::Cluster);
+    state.cluster_tab = Some(tab);
+    state.select(Selection::Broker(BrokerId(FIRST + 1)));
+}
+
+fn broker(state: &mut UiState, tab: BrokerTab) {
+    state.open_broker(BrokerId(FIRST));
+    state.broker_tab = tab;
+}
+
+fn topic(state: &mut UiState, tab: TopicTab) {
+    state.select(Selection::Partition("orders".into(), PartitionIndex(1)));
+    state.open_tab("orders", tab);
+}
+
+fn group(state: &mut UiState, tab: GroupTab) {
+    state.open_group("billing");
+    state.group_tab = tab;
+}
+
+fn open_as(fixture: &Fixture, size: Vec2, dark: bool, show: Show) -> Window {
+    let mut app = App::new(Box::new(fixture.clone()), None).with_still_clock();
+    app.state_mut().remembered.theme = if dark {
+        ThemeChoice::Dark
+    } else {
+        ThemeChoice::Light
+    };
+    show(app.state_mut());
+    let mut window = window_on(app, size, dark);
+    window.run();
+    window
+}
+
+fn open(fixture: &Fixture, page: &str) -> Window {
+    let (_, show) = PAGES.into_iter().find(|(name, _)| *name == page).unwrap();
+    open_as(fixture, SIZES[0], true, show)
+}
+
+fn pictures(name: &str, fixture: &Fixture, show: Show) {
+    for size in SIZES.into_iter().filter(|_| pictures_are_wanted()) {
+        for dark in [true, false] {
+            save(
+                &mut open_as(fixture, size, dark, show),
+                &format!("remote-{name}"),
+                dark,
+                size,
+            );
+        }
+    }
+}
+
+/// All text that the last frame painted, one piece a line.
+fn painted(window: &Window) -> String {
+    let texts = window
+        .output()
+        .shapes
+        .iter()
+        .filter_map(|one| match &one.shape {
+            Shape::Text(text) => Some(text.galley.text()),
+            _ => None,
+        });
+    texts.collect::<Vec<_>>().join("\n")
+}
+
+#[track_caller]
+fn assert_shows(window: &Window, text: &str) {
+    let all = painted(window);
+    assert!(all.contains(text), "{text:?} is not in:\n{all}");
+}
+
+/// Finds a placeholder that leaked from an unknown field, or a control of klar's own cluster.
+fn leaks() -> regex::Regex {
+    regex::Regex::new(
+        r"(?m)(^|[\s(-])[-−]1\b|1970|(^|\s)0 (B|segments)\b|Kill|Pull the plug|Show me|Faults|temporary",
+    )
+    .unwrap()
+}
+
+#[test]
+fn no_page_shows_an_unknown_number_or_a_kill_switch() {
+    let leaks = leaks();
+    for (name, reported) in [("bare", Reported::Placement), ("full", Reported::Sizes)] {
+        let fixture = shop(reported, |_| {});
+        for (page, show) in PAGES {
+            pictures(&format!("{name}-{page}"), &fixture, show);
+            let text = painted(&open(&fixture, page));
+            assert!(text.contains("Broker 1002 offline"), "{page}:\n{text}");
+            // −1 is a real value of some settings.
+            if name == "bare" || !["config", "settings"].contains(&page) {
+                assert_eq!(leaks.find(&text), None, "{name} {page}:\n{text}");
+            }
+        }
+        let picture = fixture.latest();
+        for example in words::all().filter_map(|word| word.here(&Here::new(&picture, picture.time)))
+        {
+            assert_eq!(leaks.find(&example), None, "{example}");
+        }
+    }
+}
+
+#[test]
+fn each_page_asks_for_its_facts_and_says_why_they_are_withheld() {
+    type Asks = fn(&Sight) -> bool;
+    let cases: [(&str, Fact, Asks); 8] = [
+        ("quorum", Fact::Quorum, |sight| sight.quorum),
+        ("settings", Fact::BrokerSettings, |sight| sight.settings),
+        ("storage", Fact::LogSizes, |sight| sight.sizes),
+        ("transactions", Fact::Transactions, |sight| {
+            sight.transactions
+        }),
+        ("log", Fact::Offsets, |sight| sight.topics[0] == "orders"),
+        ("config", Fact::TopicSettings, |sight| {
+            sight.topics[0] == "orders"
+        }),
+        ("offsets", Fact::Groups, |sight| sight.groups == ["billing"]),
+        ("connection", Fact::Producers, |sight| {
+            !sight.sizes && sight.groups.is_empty()
+        }),
+    ];
+    for (page, what, asks) in cases {
+        let why = "CLUSTER_AUTHORIZATION_FAILED (31)";
+        let fixture = shop(Reported::Placement, move |remote| {
+            remote.absent.push(Absent {
+                what,
+                why: why.into(),
+            })
+        });
+        assert_shows(&open(&fixture, page), why);
+        assert!(asks(&fixture.sight()), "{page}");
+    }
+}
+
+#[test]
+fn a_large_cluster_opens_on_its_brokers_and_only_rows_in_view_are_asked_for() {
+    let fixture = large(400);
+    pictures("large", &fixture, |state| state.go_to(ViewKey::Cluster));
+    let window = open_as(&fixture, SIZES[0], true, |state| {
+        state.go_to(ViewKey::Cluster)
+    });
+    window.get_by_label_contains("broker 1010, address b-1010.");
+    let mut window = open(&fixture, "topics");
+    let last = "team.events-00399".to_owned();
+    let asked = fixture.sight().topics;
+    assert!(asked.len() < 40 && !asked.contains(&last), "{asked:?}");
+    crate::rig::type_over(&mut window, "Filter topics", "00399");
+    assert_eq!(fixture.sight().topics[1], last);
+    window.get_by_label_contains("team.events-00399, 10, –, –, –");
+}
+
+#[test]
+fn a_cluster_that_does_not_answer_says_why() {
+    let since = Time::from_ms(NOW_MS - 9_000);
+    let connecting = blank(RemoteState::Connecting {
+        since,
+        trouble: None,
+    });
+    let mut window = open(&connecting, "log");
+    assert_shows(&window, "Connecting…");
+    assert_eq!(
+        window.state_mut().state_mut().open_topic.as_deref(),
+        Some("orders")
+    );
+
+    let refused = blank(RemoteState::Refused(failure()));
+    pictures("refused", &refused, |_| {});
+    let mut window = open(&refused, "topics");
+    assert_shows(&window, &failure().sentence());
+    window.get_by_label("Try again").click();
+    window.step();
+    assert_eq!(
+        window.state_mut().state_mut().cluster_wish,
+        Some(ClusterWish::Reconnect)
+    );
+
+    let lost = shop(Reported::Sizes, move |remote| {
+        remote.state = RemoteState::Lost {
+            since,
+            why: failure(),
+        };
+        remote.spent.throttled_until = Some(since.plus_ms(20_000));
+    });
+    pictures("lost", &lost, |state| state.go_to(ViewKey::Topics));
+    let window = open(&lost, "topics");
+    window.get_by_label("Health: connection lost");
+    assert_shows(&window, "The views show the last answers.");
+    assert_shows(&window, "throttled by the cluster");
+}
+
+#[test]
+fn a_rate_from_offsets_read_every_two_seconds_is_steady_and_fades() {
+    let mut picture = shop(Reported::Sizes, |_| {}).latest();
+    let mut history = History::default();
+    for ms in (0..45_000).step_by(250) {
+        if ms % 2_000 == 0 && ms <= 30_000 {
+            Arc::make_mut(&mut Arc::make_mut(&mut picture).topics[1]).partitions[0].records_in +=
+                200;
+        }
+        let now = Time::from_ms(NOW_MS + ms);
+        history.see(now, now, &picture);
+        let rate = history.inferred_rate(now, &picture.topics[1]);
+        match ms {
+            ..2_000 => assert_eq!(rate, None),
+            2_000..=35_000 => assert_eq!(rate, Some(100.0), "{ms}"),
+            35_001..40_000 => assert!(rate.unwrap() < 100.0),
+            _ => assert_eq!(rate, Some(0.0)),
+        }
+    }
+}
+
+#[test]
+fn sums_kept_across_pictures_equal_sums_counted_afresh() {
+    let whole = large(60).latest();
+    let mut kept = Census::default();
+    for round in 2..12 {
+        let mut picture = ClusterSnapshot::clone(&whole);
+        let mut nth = 0..;
+        picture.topics.retain(|_| nth.next().unwrap() % round != 0);
+        Arc::make_mut(&mut picture.topics[round]).partitions[0].leader = None;
+        let (picture, mut fresh) = (Arc::new(picture), Census::default());
+        assert!(kept.see(&picture) && fresh.see(&picture) && !kept.see(&picture));
+        let sums = |one: &Census| (one.ailing, one.partitions, one.moving, one.placement);
+        assert_eq!(sums(&kept), sums(&fresh));
+        for broker in &picture.brokers {
+            let leads = picture.partitions().filter(|p| p.leader == Some(broker.id));
+            assert_eq!(kept.held(broker.id).leads, leads.count() as i64);
+            assert_eq!(kept.held(broker.id), fresh.held(broker.id));
+        }
+    }
+}

@@ -1,0 +1,622 @@
+//! Transactions in the window: spans over the log lanes, what each reader is given, the tables, the inspector, and how
+//! one is aborted.
+
+use std::sync::Arc;
+
+use egui::{Key, Modifiers, Vec2};
+use egui_kittest::kittest::{NodeT as _, Queryable};
+use klar_app::query::isolation::SeenBy;
+use klar_app::state::{
+    BrowseStart, ClientsTab, Dialog, FormPanel, Looking, Selection, TopicChoices, TopicTab,
+    UiState, ViewKey,
+};
+use klar_base::ids::*;
+use klar_inspect::*;
+
+use crate::cluster::healthy_and;
+use crate::fixture::{Fixture, NOW_MS, made};
+use crate::groups::{commit, group, member};
+use crate::legible::faults;
+use crate::rig::{SIZES, Window, a_second_later, open, press_on_view, save};
+
+/// What a producer wrote in one transaction, in offsets before the log's end: its batches, and its marker.
+pub struct Wrote {
+    producer: i64,
+    outcome: TransactionOutcome,
+    batches: Vec<(i64, i64)>,
+    marker: Option<i64>,
+}
+
+fn committed(producer: i64, from: i64, marker: i64) -> Wrote {
+    Wrote {
+        producer,
+        outcome: TransactionOutcome::Committed,
+        batches: vec![(from, marker)],
+        marker: Some(marker),
+    }
+}
+
+fn aborted(producer: i64, from: i64, marker: i64) -> Wrote {
+    Wrote {
+        outcome: TransactionOutcome::Aborted,
+        ..committed(producer, from, marker)
+    }
+}
+
+fn still_open(producer: i64, batches: &[(i64, i64)]) -> Wrote {
+    Wrote {
+        producer,
+        outcome: TransactionOutcome::Open,
+        batches: batches.to_vec(),
+        marker: None,
+    }
+}
+
+/// What three shops wrote to payments.
+fn payments(partition: i32) -> Vec<Wrote> {
+    match partition {
+        0 => vec![
+            committed(4_001, 70, 60),
+            committed(4_001, 52, 44),
+            aborted(4_002, 40, 33),
+            committed(4_001, 30, 20),
+            still_open(4_003, &[(13, 4)]),
+        ],
+        1 => vec![
+            committed(4_002, 74, 66),
+            committed(4_001, 49, 41),
+            aborted(4_002, 37, 31),
+            committed(4_001, 24, 17),
+            still_open(4_003, &[(10, 8), (7, 5)]),
+        ],
+        _ => vec![
+            committed(4_002, 54, 49),
+            committed(4_001, 44, 34),
+            committed(4_002, 28, 22),
+        ],
+    }
+}
+
+/// Puts transactions into the lanes of a topic.
+fn write(picture: &mut ClusterSnapshot, topic: &str, wrote: impl Fn(i32) -> Vec<Wrote>) {
+    let ends = picture.topic(topic).unwrap().clone();
+    for lane in picture.lanes.iter_mut().filter(|lane| lane.topic == topic) {
+        let lane = Arc::make_mut(lane);
+        let end = ends.partition(lane.partition).unwrap().log_end;
+        let at = |before: i64| end + -before;
+        for (one, epoch) in wrote(lane.partition.0).into_iter().zip(1..) {
+            let batches = one.batches.iter().map(|(from, to)| (at(*from), at(*to)));
+            let seen = |(from, to): &(Offset, Offset)| *to > lane.from && *from < lane.to;
+            let batches: Vec<(Offset, Offset)> = batches.filter(seen).collect();
+            let marker = one.marker.map(at);
+            let marks = |cell: &&mut Cell| Some(cell.offset) == marker;
+            if let Some(cell) = lane.cells.iter_mut().find(marks) {
+                cell.key_hash = None;
+                cell.kind = match one.outcome {
+                    TransactionOutcome::Aborted => CellKind::Abort,
+                    _ => CellKind::Commit,
+                };
+            }
+            if !batches.is_empty() {
+                lane.transactions.push(TransactionSpan {
+                    producer_id: ProducerId(one.producer),
+                    producer_epoch: ProducerEpoch(epoch),
+                    outcome: one.outcome,
+                    batches,
+                    marker,
+                });
+            }
+        }
+        lane.transactions.sort_by_key(|span| span.batches[0]);
+    }
+}
+
+/// Has a transaction be open in a partition from so many offsets before its end on.
+fn hold(
+    picture: &mut ClusterSnapshot,
+    topic: &str,
+    index: i32,
+    producer: i64,
+    before: i64,
+    silent_ms: i64,
+) {
+    let at = picture
+        .topics
+        .iter()
+        .position(|one| one.name == topic)
+        .unwrap();
+    let topic = Arc::make_mut(&mut picture.topics[at]);
+    let p = &mut topic.partitions[index as usize];
+    let first = p.log_end + -before;
+    p.open_transactions.push(OpenTransaction {
+        producer_id: ProducerId(producer),
+        producer_epoch: ProducerEpoch(7),
+        first,
+        last_written: Time(picture.time.0 - silent_ms * 1_000),
+    });
+    p.open_transactions.sort_by_key(|open| open.first);
+    p.last_stable = p.open_transactions[0].first;
+}
+
+fn shop(
+    number: i64,
+    state: TransactionState,
+    since_ms: i64,
+    partitions: &[(&str, i32)],
+) -> TransactionSnapshot {
+    let since = Time::from_ms(NOW_MS - since_ms);
+    TransactionSnapshot {
+        id: format!("shop-{number}"),
+        coordinator: BrokerId(2),
+        producer_id: ProducerId(4_000 + number),
+        producer_epoch: ProducerEpoch(7),
+        client_id: format!("shop-{number}"),
+        state,
+        since,
+        began: state.is_under_way().then_some(since),
+        timeout_ms: 60_000,
+        partitions: partitions
+            .iter()
+            .map(|(topic, index)| ((*topic).to_owned(), PartitionIndex(*index)))
+            .collect(),
+        partition_count: partitions.len() as u32,
+    }
+}
+
+/// Who writes, who reads and what happened, as the coordinators have it.
+fn shops(picture: &mut ClusterSnapshot) {
+    use TransactionState::{CompleteAbort, CompleteCommit, Ongoing};
+    let writes = [("__consumer_offsets", 17), ("payments", 0), ("payments", 1)];
+    picture.transactions = vec![
+        Arc::new(shop(1, CompleteCommit, 900, &[])),
+        Arc::new(shop(2, CompleteAbort, 6_300, &[])),
+        Arc::new(shop(3, Ongoing, 8_200, &writes)),
+    ];
+    hold(picture, "payments", 0, 4_003, 13, 700);
+    hold(picture, "payments", 1, 4_003, 10, 700);
+    let topics = &["payments"];
+    let mut ledger = group(
+        "ledger",
+        vec![member("ledger-1", topics, &[("payments", &[0, 1, 2])])],
+    );
+    commit(picture, &mut ledger, "payments", |p| {
+        [13, 10, 0][p as usize % 3]
+    });
+    ledger.pending = vec![PendingOffset {
+        producer_id: ProducerId(4_003),
+        topic: "orders".into(),
+        partition: PartitionIndex(2),
+        offset: Offset(881),
+    }];
+    picture.groups = vec![Arc::new(ledger)];
+    let mut reader = picture.connections[0].clone();
+    reader.id = ConnectionId(7);
+    reader.client_id = "ledger-1".into();
+    reader.contact.isolation = Some(Isolation::ReadCommitted);
+    picture.connections.push(reader);
+    let mut writer = picture.connections[0].clone();
+    writer.id = ConnectionId(8);
+    writer.client_id = "shop-3".into();
+    writer.software = "apache-kafka-java 4.4.0".into();
+    picture.connections.push(writer);
+    picture.event_number += 1;
+    picture.events.push(Arc::new(Event {
+        number: picture.event_number,
+        time: Time::from_ms(NOW_MS - 6_300),
+        broker: Some(BrokerId(2)),
+        kind: EventKind::ProducerFenced {
+            transactional_id: "shop-2".into(),
+            producer_id: ProducerId(4_002),
+            producer_epoch: ProducerEpoch(12),
+            partitions: 2,
+        },
+    }));
+}
+
+fn topics() -> Vec<crate::fixture::Made> {
+    vec![
+        made("balances", 3, 4_100, 40.0),
+        made("orders", 3, 2_400, 20.0),
+        made("payments", 3, 1_274, 40.0),
+    ]
+}
+
+/// A shop whose payments are written in transactions, and one of them is open.
+pub fn store() -> Fixture {
+    store_and(payments, |_| {})
+}
+
+fn store_and(
+    wrote: impl Fn(i32) -> Vec<Wrote> + 'static,
+    change: impl Fn(&mut ClusterSnapshot) + 'static,
+) -> Fixture {
+    healthy_and(topics(), 3, 3, move |picture| {
+        shops(picture);
+        write(picture, "payments", &wrote);
+        change(picture);
+    })
+}
+
+/// Opens a tab of payments, seen by somebody.
+fn at(tab: TopicTab, seen_by: SeenBy) -> impl Fn(&mut UiState) {
+    move |state| {
+        state.open_topic("payments");
+        let choices = TopicChoices {
+            tab,
+            seen_by,
+            ..TopicChoices::default()
+        };
+        state.set_choices("payments", choices);
+    }
+}
+
+fn settle(window: &mut Window) {
+    for _ in 0..4 {
+        window.step();
+    }
+}
+
+fn log(fixture: &Fixture, seen_by: SeenBy) -> Window {
+    let mut window = open(fixture, SIZES[0], true, at(TopicTab::Log, seen_by));
+    settle(&mut window);
+    window
+}
+
+/// Draws a view in both themes and every size.
+fn pictures(
+    view: &str,
+    fixture: &Fixture,
+    setup: impl Fn(&mut UiState),
+    act: impl Fn(&mut Window),
+) {
+    let mut found = Vec::new();
+    for dark in [true, false] {
+        for size in SIZES {
+            let mut window = open(fixture, size, dark, &setup);
+            settle(&mut window);
+            act(&mut window);
+            settle(&mut window);
+            save(&mut window, view, dark, size);
+            let here = faults(&window).into_iter();
+            found.extend(here.map(|fault| format!("{size:?}: {fault}")));
+        }
+    }
+    assert!(found.is_empty(), "{view}:\n{}", found.join("\n"));
+}
+
+fn select(selection: Selection) -> impl Fn(&mut Window) {
+    move |window| window.state_mut().state_mut().select(selection.clone())
+}
+
+fn shop_3() -> Selection {
+    Selection::Transaction("shop-3".into())
+}
+
+#[test]
+fn spans_over_the_lanes_in_every_theme_and_size() {
+    let setup = at(TopicTab::Log, SeenBy::Everyone);
+    pictures("transactions-log", &store(), setup, select(shop_3()));
+    let setup = at(TopicTab::Log, SeenBy::ReadCommitted);
+    pictures("transactions-committed", &store(), setup, select(shop_3()));
+}
+
+/// Five producers at once, each with batches between those of the others.
+fn interleaved(_: i32) -> Vec<Wrote> {
+    let one = |n: i64| {
+        let from = 78 - n * 4;
+        let batches = (0..4).map(|nth| (from - nth * 9, from - nth * 9 - 3));
+        Wrote {
+            producer: 4_001 + n,
+            outcome: match n {
+                1 => TransactionOutcome::Aborted,
+                _ => TransactionOutcome::Committed,
+            },
+            batches: batches.collect(),
+            marker: Some(from - 32),
+        }
+    };
+    let mut all: Vec<Wrote> = (0..5).map(one).collect();
+    all.push(still_open(4_003, &[(13, 4)]));
+    all
+}
+
+/// Two records each, one after the other.
+pub fn short(_: i32) -> Vec<Wrote> {
+    let one = |n: i64| match n % 7 {
+        0 => aborted(4_002, 13 + n * 3 + 3, 13 + n * 3 + 1),
+        _ => committed(4_001, 13 + n * 3 + 3, 13 + n * 3 + 1),
+    };
+    (0..600).map(one).collect()
+}
+
+#[test]
+fn many_transactions_stay_legible() {
+    let setup = || at(TopicTab::Log, SeenBy::ReadCommitted);
+    let nothing = |_: &mut Window| {};
+    pictures(
+        "transactions-mixed",
+        &store_and(interleaved, |_| {}),
+        setup(),
+        nothing,
+    );
+    pictures(
+        "transactions-short",
+        &store_and(short, |_| {}),
+        setup(),
+        nothing,
+    );
+    pictures(
+        "transactions-narrow",
+        &store_and(short, |_| {}),
+        setup(),
+        |window| {
+            for _ in 0..3 {
+                window.key_press(Key::Minus);
+                window.run();
+            }
+        },
+    );
+    pictures("transactions-whole", &store(), setup(), |window| {
+        window.key_press(Key::A);
+        window.run();
+    });
+    let compacted = store_and(payments, |picture| {
+        for lane in &mut picture.lanes {
+            let keeps = |cell: &Cell| cell.offset.0 % 3 != 0 || cell.key_hash.is_none();
+            Arc::make_mut(lane).cells.retain(keeps);
+        }
+    });
+    pictures("transactions-compacted", &compacted, setup(), nothing);
+}
+
+/// Twelve partitions in which somebody writes.
+pub fn twelve(wrote: impl Fn(i32) -> Vec<Wrote> + 'static) -> Fixture {
+    let topics = vec![made("payments", 12, 1_274, 40.0)];
+    healthy_and(topics, 3, 3, move |picture| {
+        shops(picture);
+        write(picture, "payments", &wrote);
+    })
+}
+
+#[test]
+fn twelve_partitions_have_room_for_transactions() {
+    let fixture = twelve(payments);
+    let setup = at(TopicTab::Log, SeenBy::ReadCommitted);
+    pictures("transactions-12", &fixture, setup, |_| {});
+}
+
+/// One transaction that its producer forgot, and one whose coordinator aborted it before its last record came.
+fn hanging() -> Fixture {
+    store_and(payments, |picture| {
+        hold(picture, "payments", 2, 9_000, 60, 312_000);
+        hold(picture, "orders", 0, 4_002, 80, 40_000);
+        hold(picture, "orders", 2, 4_002, 90, 40_000);
+    })
+}
+
+#[test]
+fn tables_and_dialogs_in_every_theme_and_size() {
+    let tab = || at(TopicTab::Transactions, SeenBy::Everyone);
+    pictures("transactions-tab", &store(), tab(), select(shop_3()));
+    let stray = Selection::Stray(ProducerId(9_000));
+    pictures("transactions-hanging", &hanging(), tab(), select(stray));
+    let all = |state: &mut UiState| state.open_transactions();
+    pictures("transactions-all", &hanging(), all, select(shop_3()));
+    pictures("transactions-abort", &store(), tab(), |window| {
+        let state = window.state_mut().state_mut();
+        state.dialog = Some(Dialog::AbortTransaction("shop-3".into()));
+    });
+    pictures(
+        "transactions-none",
+        &Fixture::shop(),
+        |state| state.open_transactions(),
+        |_| {},
+    );
+}
+
+#[test]
+fn a_lane_says_who_holds_readers_back_and_what_they_were_given() {
+    let window = log(&store(), SeenBy::Everyone);
+    let lanes = window.get_by_label_contains("Log lanes of payments, ");
+    let said = lanes.accesskit_node().label().unwrap();
+    assert!(said.contains("waits for shop-3"), "{said}");
+    let texts = crate::legible::is_in_sight;
+    for text in [
+        "shop-3 open 8.2 s",
+        "shop-2 aborted",
+        "last stable offset: waits for shop-3",
+        "given to group ledger",
+    ] {
+        assert!(texts(&window, text), "{text}");
+    }
+}
+
+#[test]
+fn another_reader_is_chosen_beside_the_tabs_and_remembered() {
+    let mut window = log(&store(), SeenBy::Everyone);
+    window.get_by_label("read_committed").click();
+    settle(&mut window);
+    let seen_by = |window: &mut Window| window.state_mut().state_mut().choices("payments").seen_by;
+    assert_eq!(seen_by(&mut window), SeenBy::ReadCommitted);
+    assert!(crate::legible::is_in_sight(
+        &window,
+        "kept from this reader"
+    ));
+    window.key_press(Key::U);
+    settle(&mut window);
+    assert_eq!(seen_by(&mut window), SeenBy::ReadUncommitted);
+    // Topics without transactions have no such choice.
+    window.state_mut().state_mut().open_topic("orders");
+    settle(&mut window);
+    assert!(window.query_by_label("read_committed").is_none());
+}
+
+#[test]
+fn a_click_on_a_span_selects_its_transaction() {
+    let mut window = log(&store(), SeenBy::Everyone);
+    let lanes = window.get_by_label_contains("Log lanes of payments").rect();
+    // Above the records of P0, left of its end: what shop-3 has open.
+    let right = lanes.right() - 96.0 - 9.0 * 9.0;
+    let mut found = Selection::Nothing;
+    for y in (24..90).step_by(4) {
+        crate::rig::click_at(
+            &mut window,
+            lanes.min + Vec2::new(right - lanes.left(), y as f32),
+        );
+        found = window.state_mut().state_mut().selection.clone();
+        if found.is_transaction() {
+            break;
+        }
+        a_second_later(&mut window);
+    }
+    assert_eq!(found, shop_3());
+    settle(&mut window);
+    window.get_by_label("aborted by the coordinator in 51.8 s");
+    window
+        .get_by_label_contains("It stands still on payments-0 and payments-1, 23 offsets behind.");
+    // Escape leads back to the topic, not out of it.
+    window.key_press(Key::Escape);
+    settle(&mut window);
+    let state = window.state_mut().state_mut();
+    assert_eq!(state.selection, Selection::Topic("payments".into()));
+    assert_eq!(state.open_topic.as_deref(), Some("payments"));
+}
+
+#[test]
+fn its_records_are_a_click_away() {
+    let fixture = store();
+    let mut window = log(&fixture, SeenBy::Everyone);
+    select(shop_3())(&mut window);
+    settle(&mut window);
+    window.get_by_label("Open records").click();
+    settle(&mut window);
+    let state = window.state_mut().state_mut();
+    let records = state.choices("payments").records;
+    assert_eq!(
+        (state.tab(), records.start),
+        (Some(TopicTab::Records), BrowseStart::Offset)
+    );
+    assert_eq!(records.partition, Some(0));
+    assert_eq!(state.selection, shop_3());
+    let asked = fixture
+        .commands()
+        .into_iter()
+        .rev()
+        .find_map(|command| match command {
+            Command::Browse(query) => Some(query.from),
+            _ => None,
+        });
+    let picture = klar_source::Source::latest(&fixture);
+    let first = picture.partition("payments", PartitionIndex(0)).unwrap();
+    assert_eq!(asked, Some(BrowseFrom::Offset(first.last_stable)));
+}
+
+#[test]
+fn aborting_asks_first() {
+    let fixture = store();
+    let mut window = log(&fixture, SeenBy::Everyone);
+    select(shop_3())(&mut window);
+    press_on_view(&mut window, Modifiers::SHIFT, Key::G);
+    let abort = Command::AbortTransaction {
+        transactional_id: "shop-3".into(),
+    };
+    assert!(!fixture.commands().contains(&abort), "it asks");
+    window.get_by_label("Abort transaction").click();
+    settle(&mut window);
+    assert_eq!(fixture.commands().last(), Some(&abort));
+}
+
+#[test]
+fn a_hanging_transaction_stands_out_and_is_aborted_everywhere() {
+    let fixture = hanging();
+    let mut window = open(&fixture, SIZES[0], true, |state| state.open_transactions());
+    settle(&mut window);
+    window.get_by_label_contains("2 transactions hang: no coordinator will end them");
+    window.get_by_label("Transactions 2");
+    window
+        .get_by_label_contains("Transaction shop-2, hangs")
+        .click();
+    settle(&mut window);
+    assert_eq!(
+        window.state_mut().state_mut().selection,
+        Selection::Stray(ProducerId(4_002))
+    );
+    window.get_by_label_contains("No coordinator knows that this transaction is open here");
+    window.get_by_label("Abort it").click();
+    settle(&mut window);
+    window.get_by_label("Abort transaction").click();
+    settle(&mut window);
+    let commands = fixture.commands().into_iter();
+    let markers: Vec<i32> = commands
+        .filter_map(|command| match command {
+            Command::AbortHanging {
+                topic, partition, ..
+            } if topic == "orders" => Some(partition.0),
+            _ => None,
+        })
+        .collect();
+    assert_eq!(markers, [0, 2]);
+}
+
+#[test]
+fn the_palette_and_the_filter_find_a_transaction() {
+    let mut window = open(&store(), SIZES[0], true, |_| {});
+    window.key_press_modifiers(Modifiers::COMMAND, Key::K);
+    window.run();
+    window.event(egui::Event::Text("shop-3".into()));
+    window.run();
+    window.key_press(Key::Enter);
+    window.run();
+    assert_eq!(window.state_mut().state_mut().selection, shop_3());
+    window.key_press(Key::G);
+    settle(&mut window);
+    let state = window.state_mut().state_mut();
+    assert_eq!(
+        (state.view, state.clients_tab),
+        (ViewKey::Clients, ClientsTab::Transactions)
+    );
+    crate::rig::type_over(&mut window, "Filter by client or group", "shop-2");
+    assert!(
+        window
+            .query_by_label_contains("Transaction shop-1, ")
+            .is_none()
+    );
+    window.get_by_label_contains("Transaction shop-2, aborted");
+}
+
+#[test]
+fn places_without_transactions_say_why() {
+    let mut window = open(&Fixture::shop(), SIZES[0], true, |state| {
+        state.open_transactions()
+    });
+    window.get_by_label_contains("Nobody writes in transactions");
+    window.get_by_label("Write in transactions").click();
+    settle(&mut window);
+    let state = window.state_mut().state_mut();
+    assert!(state.form_panel == Some(FormPanel::Produce) && state.produce.in_transactions());
+    let mut window = open(&store(), SIZES[0], true, |state| {
+        state.open_tab("orders", TopicTab::Transactions);
+    });
+    settle(&mut window);
+    window.get_by_label_contains("No transaction is open in orders");
+    window.get_by_label("Show those of other topics").click();
+    settle(&mut window);
+    assert_eq!(window.state_mut().state_mut().view, ViewKey::Clients);
+}
+
+#[test]
+fn a_transaction_of_the_past_is_seen_and_cannot_be_aborted() {
+    let fixture = store();
+    let mut window = log(&fixture, SeenBy::Everyone);
+    select(shop_3())(&mut window);
+    for step in 1..=12 {
+        fixture.set_now_ms(NOW_MS + step * 250);
+        window.step();
+    }
+    window.get_by_label("Abort it");
+    let looking = Looking::at(Time::from_ms(NOW_MS + 1_500));
+    window.state_mut().state_mut().look_back(looking);
+    settle(&mut window);
+    assert!(crate::legible::is_in_sight(&window, "shop-3 open 9.7 s"));
+    assert!(window.query_by_label("Abort it").is_none());
+}

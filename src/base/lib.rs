@@ -1,0 +1,7 @@
+//! The types that every other crate of klar uses. *Pure.*
+
+#![deny(clippy::disallowed_methods, clippy::disallowed_types)]
+
+pub mod ids;
+pub mod links;
+pub mod plants;

@@ -1,0 +1,212 @@
+//! The addresses that clients of each listener get, from every request that names brokers.
+
+use klar_base::ids::BrokerId;
+use klar_broker::{Advertised, Listener};
+use klar_wire::messages as m;
+use m::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
+use m::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
+use m::describe_configs::{
+    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
+};
+use m::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
+use m::metadata::{MetadataRequest, MetadataResponse};
+
+use crate::cluster::{Client, Cluster};
+use crate::rig::ask;
+
+const BROKER: i8 = 4;
+
+fn listener(name: &str, address: &str, advertised: Option<(&str, Option<u16>)>) -> Listener {
+    Listener {
+        name: name.to_owned(),
+        between_brokers: name == "PLAINTEXT",
+        advertised: advertised.map(|(host, first_port)| Advertised {
+            host: (!host.is_empty()).then(|| host.to_owned()),
+            first_port,
+        }),
+        ..Listener::plaintext(address.parse().unwrap())
+    }
+}
+
+/// One listener that is told as it is reached, one behind a forward to other ports, one told by a name.
+fn three() -> Cluster {
+    let mut cluster = Cluster::listening(&[
+        listener("PLAINTEXT", "127.0.0.1:9092", None),
+        listener("TUNNEL", "0.0.0.0:9192", Some(("localhost", Some(32_001)))),
+        listener(
+            "DOCKER",
+            "0.0.0.0:9292",
+            Some(("host.docker.internal", None)),
+        ),
+    ]);
+    cluster.wait_until_whole();
+    cluster
+}
+
+/// What Metadata tells a client that reached broker 2 there, and whether DescribeCluster says the same.
+fn told(cluster: &mut Cluster, local: &str, own: bool) -> Vec<String> {
+    let client = cluster.connect_at(BrokerId(2), local.parse().unwrap(), own);
+    told_to(cluster, client)
+}
+
+fn told_to(cluster: &mut Cluster, client: Client) -> Vec<String> {
+    let request = MetadataRequest::default();
+    let metadata = ask!(cluster, client, Metadata, 12, request, MetadataResponse);
+    let request = DescribeClusterRequest {
+        endpoint_type: 1,
+        ..DescribeClusterRequest::default()
+    };
+    let described = ask!(
+        cluster,
+        client,
+        DescribeCluster,
+        1,
+        request,
+        DescribeClusterResponse
+    );
+    let brokers = metadata.brokers.into_iter();
+    let told: Vec<String> = brokers.map(|b| format!("{}:{}", b.host, b.port)).collect();
+    let brokers = described.brokers.into_iter();
+    let same: Vec<String> = brokers.map(|b| format!("{}:{}", b.host, b.port)).collect();
+    assert_eq!(told, same);
+    told
+}
+
+fn row(host: &str, first: u16) -> Vec<String> {
+    (first..first + 3)
+        .map(|port| format!("{host}:{port}"))
+        .collect()
+}
+
+#[test]
+fn each_listener_has_its_own_addresses() {
+    let mut cluster = three();
+    assert_eq!(
+        told(&mut cluster, "127.0.0.1:9093", false),
+        row("127.0.0.1", 9092)
+    );
+    assert_eq!(
+        told(&mut cluster, "172.17.0.1:9193", false),
+        row("localhost", 32_001)
+    );
+    assert_eq!(
+        told(&mut cluster, "172.17.0.1:9293", false),
+        row("host.docker.internal", 9292)
+    );
+    // An advertised name need not lead anywhere from where klar runs.
+    assert_eq!(
+        told(&mut cluster, "127.0.0.1:9193", true),
+        row("127.0.0.1", 9192)
+    );
+}
+
+/// They connect again while a broker starts, before it knows which ports are theirs.
+#[test]
+fn klars_own_clients_are_known_by_their_name_on_this_machine_alone() {
+    let mut cluster = three();
+    for (local, expected) in [
+        ("127.0.0.1:9193", row("127.0.0.1", 9192)),
+        ("172.17.0.1:9193", row("localhost", 32_001)),
+    ] {
+        let client = cluster.connect_at(BrokerId(2), local.parse().unwrap(), false);
+        let request = ApiVersionsRequest {
+            client_software_name: "klar".to_owned(),
+            client_software_version: "1".to_owned(),
+            ..ApiVersionsRequest::default()
+        };
+        ask!(
+            cluster,
+            client,
+            ApiVersions,
+            3,
+            request,
+            ApiVersionsResponse
+        );
+        assert_eq!(told_to(&mut cluster, client), expected);
+    }
+}
+
+#[test]
+fn a_dead_broker_is_left_out_and_comes_back_at_the_same_address() {
+    let mut cluster = three();
+    let docker = row("host.docker.internal", 9292);
+    cluster.kill(BrokerId(3));
+    cluster.wait_for("broker 3 is fenced", |cluster| {
+        told(cluster, "10.0.0.1:9293", false).len() == 2
+    });
+    assert_eq!(told(&mut cluster, "10.0.0.1:9293", false), docker[..2]);
+    cluster.start(BrokerId(3));
+    cluster.wait_for("broker 3 is back", |cluster| {
+        told(cluster, "10.0.0.1:9293", false).len() == 3
+    });
+    assert_eq!(told(&mut cluster, "10.0.0.1:9293", false), docker);
+}
+
+#[test]
+fn a_coordinator_is_told_by_the_listener_too() {
+    let mut cluster = three();
+    let client = cluster.connect_at(BrokerId(1), "10.0.0.1:9292".parse().unwrap(), false);
+    let request = FindCoordinatorRequest {
+        coordinator_keys: vec!["billing".to_owned()],
+        ..FindCoordinatorRequest::default()
+    };
+    let mut found = None;
+    cluster.wait_for("the group has a coordinator", |cluster| {
+        let answer = ask!(
+            cluster,
+            client,
+            FindCoordinator,
+            4,
+            request,
+            FindCoordinatorResponse
+        );
+        let one = answer.coordinators.into_iter().next().unwrap();
+        found = (one.error_code == 0).then_some((one.host, one.port - one.node_id));
+        found.is_some()
+    });
+    assert_eq!(found, Some(("host.docker.internal".to_owned(), 9291)));
+}
+
+#[test]
+fn configurations_show_what_is_open_and_what_is_told() {
+    let mut cluster = three();
+    let client = cluster.connect(BrokerId(2));
+    let names = [
+        "listeners",
+        "advertised.listeners",
+        "inter.broker.listener.name",
+        "listener.security.protocol.map",
+    ];
+    let request = DescribeConfigsRequest {
+        resources: vec![DescribeConfigsResource {
+            resource_type: BROKER,
+            resource_name: "2".to_owned(),
+            configuration_keys: Some(names.map(str::to_owned).to_vec()),
+        }],
+        ..DescribeConfigsRequest::default()
+    };
+    let answer = ask!(
+        cluster,
+        client,
+        DescribeConfigs,
+        4,
+        request,
+        DescribeConfigsResponse
+    );
+    let configs = &answer.results[0].configs;
+    let value = |name: &str| {
+        let found = configs.iter().find(|config| config.name == name);
+        found
+            .and_then(|config| config.value.clone())
+            .unwrap_or_default()
+    };
+    assert_eq!(
+        names.map(value),
+        [
+            "PLAINTEXT://127.0.0.1:9093,TUNNEL://0.0.0.0:9193,DOCKER://0.0.0.0:9293",
+            "PLAINTEXT://127.0.0.1:9093,TUNNEL://localhost:32002,DOCKER://host.docker.internal:9293",
+            "PLAINTEXT",
+            "PLAINTEXT:PLAINTEXT,TUNNEL:PLAINTEXT,DOCKER:PLAINTEXT",
+        ]
+    );
+}

@@ -1,0 +1,76 @@
+//! A cluster that starts as a whole gives each partition its preferred leader.
+
+use klar_base::ids::BrokerId;
+
+use crate::cluster::Cluster;
+
+const BROKERS: [BrokerId; 3] = [BrokerId(1), BrokerId(2), BrokerId(3)];
+const TOPICS: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
+
+/// Ends all brokers, starts them together, and waits until none of them is starting any more.
+fn restarted(settings: &[(&str, &str)], end: fn(&mut Cluster, BrokerId)) -> Cluster {
+    let mut cluster = Cluster::set(settings);
+    cluster.wait_until_whole();
+    for topic in TOPICS {
+        cluster.create(BrokerId(1), topic, 3);
+    }
+    cluster.pass_ms(100);
+    for id in BROKERS {
+        end(&mut cluster, id);
+    }
+    for id in BROKERS {
+        cluster.start(id);
+        cluster.with(id, |broker, _| broker.start_with_cluster(3));
+    }
+    let began = cluster.now;
+    for id in BROKERS {
+        cluster.wait_for("the start is over", |cluster| {
+            let mut is_starting = true;
+            cluster.with(id, |broker, _| {
+                is_starting = broker.is_starting_with_cluster()
+            });
+            !is_starting
+        });
+    }
+    assert!(cluster.now < began.plus_ms(1_500), "no deadline ended it");
+    cluster
+}
+
+fn topics_led_by_others(cluster: &mut Cluster, seen_from: BrokerId) -> usize {
+    let partitions = TOPICS.map(|topic| cluster.partition(seen_from, topic).unwrap());
+    let others = partitions
+        .iter()
+        .filter(|p| p.leader_id != p.replica_nodes[0]);
+    others.count()
+}
+
+#[test]
+fn preferred_leaders_lead_when_the_start_is_over() {
+    for end in [Cluster::stop, Cluster::kill] {
+        let mut cluster = restarted(&[], end);
+        for id in BROKERS {
+            assert_eq!(topics_led_by_others(&mut cluster, id), 0);
+        }
+    }
+}
+
+#[test]
+fn leaders_stay_where_automatic_rebalancing_is_off() {
+    let off = [("auto.leader.rebalance.enable", "false")];
+    let mut cluster = restarted(&off, Cluster::kill);
+    cluster.pass_ms(5_000);
+    assert!(topics_led_by_others(&mut cluster, BrokerId(1)) > 0);
+}
+
+#[test]
+fn a_single_broker_that_comes_back_later_waits_for_the_regular_check() {
+    let mut cluster = restarted(&[], Cluster::kill);
+    let leader = cluster.leader(BrokerId(1), "a").unwrap();
+    cluster.kill(leader);
+    cluster.pass_ms(1_000);
+    cluster.start(leader);
+    cluster.pass_ms(5_000);
+    let partition = cluster.partition(leader, "a").unwrap();
+    assert_eq!(partition.isr_nodes.len(), 3);
+    assert_ne!(partition.leader_id, leader.0);
+}

@@ -1,0 +1,273 @@
+//! Offsets that a transaction commits (KIP-98, KIP-447), on whole brokers: when they are in force, and for whom.
+
+use klar_base::ids::BrokerId;
+use klar_inspect::Durability;
+use klar_wire::ErrorCode;
+use klar_wire::messages::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
+use klar_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
+use klar_wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
+use klar_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use klar_wire::messages::offset_fetch::{
+    OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics, OffsetFetchResponse,
+};
+use klar_wire::messages::txn_offset_commit::{
+    TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
+    TxnOffsetCommitResponse,
+};
+
+use super::ask;
+use super::cluster::Cluster;
+
+/// What FindCoordinator calls groups and transactional ids.
+const GROUP: i8 = 0;
+const TRANSACTION: i8 = 1;
+const UNSTABLE: i16 = 88;
+
+/// A producer with a transactional id, and whom it is taken for.
+#[derive(Debug, Clone, Copy)]
+struct Producer {
+    id: i64,
+    epoch: i16,
+}
+
+impl Cluster {
+    /// A broker that is up.
+    fn any(&self) -> BrokerId {
+        let mut ids = (1..=3).map(BrokerId);
+        ids.find(|id| self.is_up(*id)).unwrap()
+    }
+
+    /// The coordinator of what is called `x`, once it can be asked.
+    fn coordinates(&mut self, what: i8) -> BrokerId {
+        let mut found = BrokerId(0);
+        self.wait_for("a coordinator", |cluster| {
+            let client = cluster.connect(cluster.any());
+            let request = FindCoordinatorRequest {
+                key_type: what,
+                coordinator_keys: vec!["x".to_owned()],
+                ..FindCoordinatorRequest::default()
+            };
+            let answer: FindCoordinatorResponse = ask!(
+                cluster,
+                client,
+                FindCoordinator,
+                6,
+                request,
+                FindCoordinatorResponse
+            );
+            let one = &answer.coordinators[0];
+            found = BrokerId(one.node_id);
+            one.error_code == 0 && cluster.is_up(found)
+        });
+        found
+    }
+
+    fn begin_producer(&mut self) -> Producer {
+        let mut producer = Producer { id: -1, epoch: -1 };
+        self.wait_for("a producer id", |cluster| {
+            let at = cluster.coordinates(TRANSACTION);
+            let client = cluster.connect(at);
+            let request = InitProducerIdRequest {
+                transactional_id: Some("x".to_owned()),
+                transaction_timeout_ms: 60_000,
+                ..InitProducerIdRequest::default()
+            };
+            let answer: InitProducerIdResponse = ask!(
+                cluster,
+                client,
+                InitProducerId,
+                5,
+                request,
+                InitProducerIdResponse
+            );
+            (producer.id, producer.epoch) = (answer.producer_id, answer.producer_epoch);
+            answer.error_code == 0
+        });
+        producer
+    }
+
+    /// Has the transaction commit an offset for the group; the error.
+    fn commit_offset(&mut self, producer: Producer, version: i16, offset: i64) -> i16 {
+        let at = self.coordinates(GROUP);
+        let client = self.connect(at);
+        let request = TxnOffsetCommitRequest {
+            transactional_id: "x".to_owned(),
+            group_id: "x".to_owned(),
+            producer_id: producer.id,
+            producer_epoch: producer.epoch,
+            topics: vec![TxnOffsetCommitRequestTopic {
+                name: "orders".to_owned(),
+                partitions: vec![TxnOffsetCommitRequestPartition {
+                    committed_offset: offset,
+                    ..TxnOffsetCommitRequestPartition::default()
+                }],
+                ..TxnOffsetCommitRequestTopic::default()
+            }],
+            ..TxnOffsetCommitRequest::default()
+        };
+        let answer: TxnOffsetCommitResponse = ask!(
+            self,
+            client,
+            TxnOffsetCommit,
+            version,
+            request,
+            TxnOffsetCommitResponse
+        );
+        answer.topics[0].partitions[0].error_code
+    }
+
+    /// Ends the transaction, and returns whom its producer is from then on.
+    fn end_offsets(&mut self, producer: Producer, version: i16, committed: bool) -> Producer {
+        let mut next = producer;
+        self.wait_for("the end of the transaction", |cluster| {
+            let at = cluster.coordinates(TRANSACTION);
+            let client = cluster.connect(at);
+            let request = EndTxnRequest {
+                transactional_id: "x".to_owned(),
+                producer_id: producer.id,
+                producer_epoch: producer.epoch,
+                committed,
+            };
+            let answer: EndTxnResponse =
+                ask!(cluster, client, EndTxn, version, request, EndTxnResponse);
+            (next.id, next.epoch) = (answer.producer_id, answer.producer_epoch);
+            answer.error_code == 0
+        });
+        next
+    }
+
+    /// What the group has committed, asked for with `require_stable` or without: error and offset.
+    fn offset(&mut self, require_stable: bool) -> (i16, i64) {
+        let at = self.coordinates(GROUP);
+        let client = self.connect(at);
+        let request = OffsetFetchRequest {
+            require_stable,
+            groups: vec![OffsetFetchRequestGroup {
+                group_id: "x".to_owned(),
+                topics: Some(vec![OffsetFetchRequestTopics {
+                    name: "orders".to_owned(),
+                    partition_indexes: vec![0],
+                    ..OffsetFetchRequestTopics::default()
+                }]),
+                ..OffsetFetchRequestGroup::default()
+            }],
+            ..OffsetFetchRequest::default()
+        };
+        let answer: OffsetFetchResponse =
+            ask!(self, client, OffsetFetch, 9, request, OffsetFetchResponse);
+        let group = &answer.groups[0];
+        match group.topics.first() {
+            Some(topic) => (
+                topic.partitions[0].error_code,
+                topic.partitions[0].committed_offset,
+            ),
+            None => (group.error_code, -9),
+        }
+    }
+
+    /// Waits until no transaction is about to change the group's offset.
+    fn stable_offset(&mut self) -> i64 {
+        let mut offset = -9;
+        self.wait_for("a stable offset", |cluster| {
+            let (code, found) = cluster.offset(true);
+            offset = found;
+            code == 0
+        });
+        offset
+    }
+
+    fn pending_offsets(&mut self) -> usize {
+        let at = self.coordinates(GROUP);
+        let groups = self.picture(at).groups;
+        groups.iter().map(|group| group.pending.len()).sum()
+    }
+}
+
+fn with_orders(count: i32) -> Cluster {
+    let mut cluster = Cluster::new(count, Durability::Os);
+    cluster.wait_until_whole();
+    cluster.create(BrokerId(1), "orders", i16::try_from(count).unwrap());
+    cluster
+}
+
+#[test]
+fn t3_offsets_are_in_force_when_their_transaction_commits_also_with_one_broker() {
+    for brokers in [1, 3] {
+        let mut cluster = with_orders(brokers);
+        let mut producer = cluster.begin_producer();
+        for (offset, committed, expected) in [(5, false, -1), (6, true, 6), (7, false, 6)] {
+            let before = cluster.offset(false);
+            assert_eq!(cluster.commit_offset(producer, 5, offset), 0);
+            assert_eq!(cluster.offset(true), (UNSTABLE, -1));
+            assert_eq!(cluster.offset(false), before);
+            assert_eq!(cluster.pending_offsets(), 1);
+            producer = cluster.end_offsets(producer, 5, committed);
+            assert_eq!(cluster.stable_offset(), expected);
+            assert_eq!(cluster.pending_offsets(), 0);
+        }
+    }
+}
+
+/// Before KIP-890 the client has the group added to the transaction.
+#[test]
+fn older_clients_add_the_group_first() {
+    let mut cluster = with_orders(1);
+    let producer = cluster.begin_producer();
+    assert_ne!(cluster.commit_offset(producer, 4, 5), 0);
+    let at = cluster.coordinates(TRANSACTION);
+    let client = cluster.connect(at);
+    let request = AddOffsetsToTxnRequest {
+        transactional_id: "x".to_owned(),
+        producer_id: producer.id,
+        producer_epoch: producer.epoch,
+        group_id: "x".to_owned(),
+    };
+    let answer: AddOffsetsToTxnResponse = ask!(
+        cluster,
+        client,
+        AddOffsetsToTxn,
+        3,
+        request,
+        AddOffsetsToTxnResponse
+    );
+    assert_eq!(answer.error_code, 0);
+    for version in 0..=4 {
+        assert_eq!(cluster.commit_offset(producer, version, 5), 0, "{version}");
+    }
+    cluster.end_offsets(producer, 3, true);
+    assert_eq!(cluster.stable_offset(), 5);
+}
+
+#[test]
+fn t3_another_coordinator_of_the_group_knows_what_is_pending() {
+    for committed in [true, false] {
+        let mut cluster = with_orders(3);
+        let producer = cluster.begin_producer();
+        assert_eq!(cluster.commit_offset(producer, 5, 5), 0);
+        let before = cluster.coordinates(GROUP);
+        cluster.kill(before);
+        cluster.wait_for("another coordinates", |cluster| {
+            cluster.coordinates(GROUP) != before
+        });
+        cluster.wait_for("it has read its groups", |cluster| {
+            cluster.offset(false).0 == 0
+        });
+        assert_eq!(cluster.offset(true), (UNSTABLE, -1));
+        cluster.end_offsets(producer, 5, committed);
+        assert_eq!(cluster.stable_offset(), if committed { 5 } else { -1 });
+    }
+}
+
+#[test]
+fn a_fenced_producer_commits_no_offsets() {
+    let mut cluster = with_orders(1);
+    let old = cluster.begin_producer();
+    assert_eq!(cluster.commit_offset(old, 5, 5), 0);
+    let new = cluster.begin_producer();
+    assert_eq!(cluster.stable_offset(), -1);
+    let fenced = ErrorCode::InvalidProducerEpoch.code();
+    assert_eq!(cluster.commit_offset(old, 5, 6), fenced);
+    assert_eq!(cluster.commit_offset(new, 5, 7), 0);
+    cluster.end_offsets(new, 5, true);
+    assert_eq!(cluster.stable_offset(), 7);
+}

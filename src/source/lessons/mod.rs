@@ -1,0 +1,49 @@
+//! Experiments that drive the cluster in view: a question with a guess to make, one act, and what happened then.
+//!
+//! A lesson is a file (`src/source/lessons/files/`): its texts, what it does, the events it waits for, and what to look at. A [`Run`]
+//! takes somebody through it. It reads pictures and returns commands, so the window, a test without one, and any other
+//! source of pictures run the same file. It waits for what happens, never for a time, and undoes its changes when the user
+//! leaves.
+
+mod copies;
+mod facts;
+mod felt;
+mod file;
+mod findings;
+mod readers;
+mod restore;
+mod run;
+mod writers;
+
+pub use file::{Act, Beside, Finding, Lesson, See, Step};
+pub use run::{Phase, Run};
+
+/// The texts of the lessons that are part of the program, in their order.
+const TEXTS: &[&str] = &[
+    include_str!("files/01-where-does-a-record-go.toml"),
+    include_str!("files/02-who-gets-which-record.toml"),
+    include_str!("files/03-does-a-fourth-reader-help.toml"),
+    include_str!("files/04-are-read-records-gone.toml"),
+    include_str!("files/05-who-takes-over.toml"),
+    include_str!("files/06-is-acknowledged-safe.toml"),
+    include_str!("files/07-can-you-still-write.toml"),
+    include_str!("files/08-all-lose-power.toml"),
+    include_str!("files/09-what-if-a-reader-crashes.toml"),
+    include_str!("files/10-does-reading-stop.toml"),
+    include_str!("files/11-one-second-to-live.toml"),
+    include_str!("files/12-does-a-car-stay.toml"),
+    include_str!("files/13-growing-while-it-runs.toml"),
+    include_str!("files/14-one-stream-two-speeds.toml"),
+    include_str!("files/15-does-the-money-arrive.toml"),
+    include_str!("files/16-must-it-grow-for-ever.toml"),
+];
+
+/// The lessons that are part of the program, in their order.
+pub fn all() -> Vec<Lesson> {
+    let texts = TEXTS.iter();
+    // A test reads each of them.
+    texts.flat_map(|text| Lesson::parse(text)).collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,361 @@
+//! Undoes a lesson's changes to brokers, links and time. Things that it created are removed by name.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use klar_base::ids::BrokerId;
+use klar_inspect::{BrokerState, ClusterSnapshot, Command};
+
+/// A group that outlived what a lesson made.
+pub enum Leftover {
+    /// It still counts a reader that crashed, until that one's session is over.
+    Haunted,
+    Empty(Command),
+}
+
+/// A group with one of these names that was not there at `first`. One that somebody else reads with stays.
+pub fn leftover(
+    names: &BTreeSet<String>,
+    first: &ClusterSnapshot,
+    now: &ClusterSnapshot,
+) -> Option<Leftover> {
+    let new = names.iter().filter(|name| first.group(name).is_none());
+    let mut left = new.filter_map(|name| now.group(name));
+    left.find_map(|group| {
+        let is_dead = |id: &str| {
+            let own = now.own_member(&group.group, id);
+            own.is_some_and(|consumer| !consumer.state.is_alive())
+        };
+        if group.members.is_empty() {
+            let group = group.group.clone();
+            return Some(Leftover::Empty(Command::DeleteGroup { group }));
+        }
+        // While time stands still no session ends.
+        let all_dead = group.members.iter().all(|member| is_dead(&member.id));
+        (all_dead && !now.pace.paused).then_some(Leftover::Haunted)
+    })
+}
+
+/// What a lesson has changed beyond its own topics.
+#[derive(Debug, Clone, Default)]
+pub struct Touched {
+    brokers: bool,
+    /// Brokers that it ended, paused or had run again: true for those that it wants down.
+    aims: BTreeMap<BrokerId, bool>,
+    plug: bool,
+    links: bool,
+    time: bool,
+    replication: bool,
+}
+
+impl Touched {
+    /// Takes note of a command that is sent.
+    ///
+    /// # Errors
+    /// It could not be taken back.
+    pub fn note(&mut self, command: &Command) -> Result<(), String> {
+        use Command::*;
+        match command {
+            KillBroker { broker } | StopBroker { broker } | PauseBroker { broker } => {
+                self.brokers = true;
+                self.aims.insert(*broker, true);
+            }
+            RestartBroker { broker } | ResumeBroker { broker } => {
+                self.brokers = true;
+                self.aims.insert(*broker, false);
+            }
+            AddBroker | RemoveBroker { .. } => self.brokers = true,
+            PullPlug => (self.brokers, self.plug) = (true, true),
+            CutLink { .. } | SlowLink { .. } | HealLink { .. } | HealLinks => self.links = true,
+            SlowTime { .. } | PauseTime | ResumeTime | Step => self.time = true,
+            FreezeReplication | ThawReplication => self.replication = true,
+            // Its own topics, groups and clients, which go with all it made.
+            Produce(_)
+            | AlterTopic { .. }
+            | AddPartitions { .. }
+            | EmptyTopic { .. }
+            | ApplyRetention { name: Some(_) }
+            | CompactNow { name: Some(_) }
+            | EndTransaction { .. }
+            | ElectLeader { .. }
+            | MoveReplicas { .. }
+            | CancelMove { .. }
+            | CommitOffsets { .. }
+            | DeleteOffsets { .. }
+            | PauseConsumer { .. }
+            | ResumeConsumer { .. }
+            | CrashConsumer { .. }
+            | StopConsumer { .. }
+            | StopProducer { .. }
+            | ApplyStart { .. } => {}
+            other => return Err(format!("a lesson may not do this: {other:?}")),
+        }
+        Ok(())
+    }
+
+    /// Whether this broker is down because the lesson wants it so.
+    pub fn wants_down(&self, broker: BrokerId) -> bool {
+        self.aims.get(&broker) == Some(&true)
+    }
+
+    /// Whether it has ended or paused this broker, or may have.
+    pub fn has_hit(&self, broker: BrokerId) -> bool {
+        self.plug || self.aims.contains_key(&broker)
+    }
+
+    /// The next thing to do before what was made can be removed: whatever is not as it was at `first`.
+    pub fn next(&self, first: &ClusterSnapshot, now: &ClusterSnapshot) -> Option<Command> {
+        let (was, is) = (&first.pace, &now.pace);
+        if self.replication && is.replication_frozen && !was.replication_frozen {
+            return Some(Command::ThawReplication);
+        }
+        if self.time && is.paused && !was.paused {
+            return Some(Command::ResumeTime);
+        }
+        if self.time && is.slowdown != was.slowdown {
+            return Some(Command::SlowTime {
+                times: was.slowdown,
+            });
+        }
+        let is_new = |link: &&klar_inspect::LinkSnapshot| first.link(link.from, link.to).is_none();
+        if self.links
+            && let Some(link) = now.links.iter().find(is_new)
+        {
+            return Some(Command::HealLink {
+                a: link.from,
+                b: link.to,
+            });
+        }
+        let ran = |id: BrokerId| {
+            first
+                .broker(id)
+                .is_some_and(|b| b.state == BrokerState::Running)
+        };
+        let mut down = now
+            .brokers
+            .iter()
+            .filter(|broker| self.brokers && ran(broker.id));
+        down.find_map(|broker| match broker.state {
+            BrokerState::Paused => Some(Command::ResumeBroker { broker: broker.id }),
+            BrokerState::Stopped | BrokerState::Killed | BrokerState::Crashed { .. } => {
+                Some(Command::RestartBroker { broker: broker.id })
+            }
+            BrokerState::Starting | BrokerState::Running | BrokerState::Stopping => None,
+        })
+    }
+
+    /// Whether brokers are on their way up or down by themselves: until they are there, nothing can be removed.
+    pub fn settles(&self, now: &ClusterSnapshot) -> bool {
+        let mut states = now.brokers.iter().map(|broker| &broker.state);
+        self.brokers
+            && states.any(|state| matches!(state, BrokerState::Starting | BrokerState::Stopping))
+    }
+
+    /// Once that is done and what was made is gone: sends added brokers away. One on which somebody else has records by
+    /// now stays; topics of these names are the lesson's `own`.
+    pub fn last(
+        &self,
+        own: &BTreeSet<String>,
+        first: &ClusterSnapshot,
+        now: &ClusterSnapshot,
+    ) -> Option<Command> {
+        let is_needed = |id: BrokerId| {
+            let others = now.topics.iter().filter(|topic| !own.contains(&topic.name));
+            let mut partitions = others.flat_map(|topic| &topic.partitions);
+            partitions.any(|partition| partition.replica(id).is_some())
+        };
+        let is_new = |id: BrokerId| self.brokers && first.broker(id).is_none();
+        let mut added = now.brokers.iter().filter(|broker| is_new(broker.id));
+        added.find_map(|added| {
+            let broker = added.id;
+            match (&added.state, is_needed(broker)) {
+                (BrokerState::Running, true) => None,
+                (BrokerState::Running, false) => Some(Command::StopBroker { broker }),
+                (BrokerState::Paused, _) => Some(Command::ResumeBroker { broker }),
+                (_, true) => Some(Command::RestartBroker { broker }),
+                (_, false) => Some(Command::RemoveBroker { broker }),
+            }
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use klar_inspect::{
+        BrokerSnapshot, LinkSnapshot, PaceSnapshot, PartitionSnapshot, ReplicaSnapshot,
+        TopicSnapshot,
+    };
+
+    use super::*;
+
+    /// A cluster of brokers 1, 2 and so on in these states.
+    fn cluster(states: &[BrokerState]) -> ClusterSnapshot {
+        let broker = |(id, state): (i32, &BrokerState)| BrokerSnapshot {
+            state: state.clone(),
+            ..BrokerSnapshot::running(BrokerId(id))
+        };
+        ClusterSnapshot {
+            brokers: (1..).zip(states).map(broker).collect(),
+            ..ClusterSnapshot::default()
+        }
+    }
+
+    /// What a lesson that has sent this is to do next.
+    fn next(sent: &Command, first: &ClusterSnapshot, now: &ClusterSnapshot) -> Option<Command> {
+        let mut touched = Touched::default();
+        touched.note(sent).unwrap();
+        touched.next(first, now)
+    }
+
+    const BROKER: BrokerId = BrokerId(2);
+
+    #[test]
+    fn brokers_run_again_as_they_did() {
+        use BrokerState::*;
+        let kill = Command::KillBroker { broker: BROKER };
+        let first = cluster(&[Running, Running, Killed]);
+        let restart = Some(Command::RestartBroker { broker: BROKER });
+        let crashed = Crashed {
+            message: "disk".into(),
+        };
+        for (state, expected) in [
+            (Killed, restart.clone()),
+            (Stopped, restart.clone()),
+            (crashed, restart),
+            (Paused, Some(Command::ResumeBroker { broker: BROKER })),
+            (Starting, None),
+            (Running, None),
+        ] {
+            // Who was dead before stays so.
+            let now = cluster(&[Running, state.clone(), Killed]);
+            assert_eq!(next(&kill, &first, &now), expected, "{state:?}");
+        }
+        let now = cluster(&[Running, Killed, Killed]);
+        assert_eq!(
+            next(&Command::FreezeReplication, &first, &now),
+            None,
+            "somebody else killed it"
+        );
+    }
+
+    #[test]
+    fn nothing_is_removed_while_brokers_start() {
+        use BrokerState::*;
+        let mut touched = Touched::default();
+        assert!(!touched.settles(&cluster(&[Starting])), "not by it");
+        touched.note(&Command::PullPlug).unwrap();
+        assert!(touched.settles(&cluster(&[Running, Starting])));
+        assert!(touched.settles(&cluster(&[Stopping, Running])));
+        assert!(!touched.settles(&cluster(&[Running, Killed])));
+    }
+
+    #[test]
+    fn time_and_replication_go_on_as_they_did() {
+        let first = cluster(&[]);
+        let paced = |pace| ClusterSnapshot {
+            pace,
+            ..cluster(&[])
+        };
+        let frozen = paced(PaceSnapshot {
+            replication_frozen: true,
+            ..PaceSnapshot::default()
+        });
+        let paused = paced(PaceSnapshot {
+            paused: true,
+            ..PaceSnapshot::default()
+        });
+        let slow = paced(PaceSnapshot {
+            slowdown: 50,
+            ..PaceSnapshot::default()
+        });
+        for (sent, now, expected) in [
+            (
+                Command::FreezeReplication,
+                &frozen,
+                Command::ThawReplication,
+            ),
+            (Command::PauseTime, &paused, Command::ResumeTime),
+            (
+                Command::SlowTime { times: 50 },
+                &slow,
+                Command::SlowTime { times: 1 },
+            ),
+        ] {
+            assert_eq!(next(&sent, &first, now), Some(expected));
+            assert_eq!(next(&sent, now, now), None, "it was so before");
+            assert_eq!(next(&Command::PullPlug, &first, now), None, "not by it");
+        }
+    }
+
+    #[test]
+    fn links_are_healed_that_were_whole() {
+        let (a, b) = (BrokerId(1), BROKER);
+        let link = LinkSnapshot {
+            from: a,
+            to: b,
+            cut: true,
+            delay_ms: 0,
+        };
+        let whole = cluster(&[]);
+        let broken = ClusterSnapshot {
+            links: vec![link],
+            ..cluster(&[])
+        };
+        let cut = Command::CutLink {
+            from: a,
+            to: b,
+            both_ways: false,
+        };
+        let heal = Some(Command::HealLink { a, b });
+        assert_eq!(next(&cut, &whole, &broken), heal);
+        assert_eq!(next(&cut, &broken, &broken), None);
+    }
+
+    #[test]
+    fn an_added_broker_leaves_unless_somebody_else_has_records_there() {
+        use BrokerState::*;
+        let first = cluster(&[Running]);
+        let mut touched = Touched::default();
+        let own = BTreeSet::from(["cars".to_owned()]);
+        let last = |touched: &Touched, state: BrokerState, topic: &str| {
+            let partition = PartitionSnapshot {
+                replicas: vec![ReplicaSnapshot::unknown(BROKER)],
+                ..PartitionSnapshot::default()
+            };
+            let topic = TopicSnapshot {
+                name: topic.into(),
+                partitions: vec![partition],
+                ..TopicSnapshot::default()
+            };
+            let now = ClusterSnapshot {
+                topics: vec![Arc::new(topic)],
+                ..cluster(&[Running, state])
+            };
+            touched.last(&own, &first, &now)
+        };
+        assert_eq!(last(&touched, Running, "cars"), None, "not by it");
+        touched.note(&Command::AddBroker).unwrap();
+        let broker = BROKER;
+        for (state, topic, expected) in [
+            (Running, "cars", Some(Command::StopBroker { broker })),
+            (Stopped, "cars", Some(Command::RemoveBroker { broker })),
+            (Killed, "cars", Some(Command::RemoveBroker { broker })),
+            (Paused, "cars", Some(Command::ResumeBroker { broker })),
+            (Running, "orders", None),
+            (Stopped, "orders", Some(Command::RestartBroker { broker })),
+        ] {
+            let case = format!("{state:?}, {topic}");
+            assert_eq!(last(&touched, state, topic), expected, "{case}");
+        }
+    }
+
+    #[test]
+    fn what_cannot_be_taken_back_is_refused() {
+        let refused = Touched::default().note(&Command::DeleteTopic {
+            name: "orders".into(),
+            now: true,
+        });
+        assert!(refused.unwrap_err().contains("orders"));
+    }
+}

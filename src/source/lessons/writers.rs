@@ -1,0 +1,32 @@
+//! What pictures say of klar's own producers, by their names.
+
+use klar_inspect::ProducerSnapshot;
+
+use super::findings::Pictures;
+
+impl Pictures<'_> {
+    /// The newest of this name.
+    pub(super) fn producer(&self, name: &str) -> Option<&ProducerSnapshot> {
+        let mut newest = self.now.producers.iter().rev();
+        newest.find(|producer| producer.plan.name == name)
+    }
+
+    /// Records acknowledged since.
+    pub(super) fn acked(&self, name: &str) -> Option<u64> {
+        let now = self.producer(name)?;
+        let mut before = self.before.producers.iter();
+        let before = before.find(|before| before.id == now.id);
+        Some(now.acked - before.map_or(0, |before| before.acked))
+    }
+
+    /// The last error that a broker answered it with, by Kafka's name.
+    pub(super) fn refusal(&self, name: &str) -> Option<String> {
+        let client = self.producer(name)?.client_id();
+        let own = self.now.connections.iter();
+        let own = own.filter(|connection| connection.own && connection.client_id == client);
+        let mut writes = own
+            .flat_map(|connection| &connection.contact.asked)
+            .filter(|asked| asked.api == "Produce");
+        writes.find_map(|asked| Some(asked.last_error.as_deref()?.to_owned()))
+    }
+}

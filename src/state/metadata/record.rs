@@ -1,0 +1,84 @@
+//! A decided change. Nothing else changes an image.
+//!
+//! `record_bytes` defines their format in the metadata log.
+
+use klar_base::ids::{BrokerEpoch, BrokerId, PartitionIndex, ProducerId, TopicId};
+
+use super::broker_image::BrokerImage;
+use super::clients::{QuotaEntity, QuotaValue};
+use super::partition_image::{PartitionChange, PartitionImage};
+
+/// One change to the cluster's metadata.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Record {
+    Topic {
+        name: String,
+        id: TopicId,
+    },
+    Partition {
+        topic: TopicId,
+        index: PartitionIndex,
+        partition: PartitionImage,
+    },
+    PartitionChange {
+        topic: TopicId,
+        index: PartitionIndex,
+        change: PartitionChange,
+    },
+    RemoveTopic {
+        id: TopicId,
+    },
+    /// A broker registered, or told of itself anew.
+    RegisterBroker(BrokerImage),
+    UnregisterBroker {
+        id: BrokerId,
+        epoch: BrokerEpoch,
+    },
+    BrokerChange {
+        id: BrokerId,
+        epoch: BrokerEpoch,
+        /// `None` stays as it is.
+        fenced: Option<bool>,
+        /// `true` begins a controlled shutdown, which only a new registration ends.
+        in_controlled_shutdown: bool,
+    },
+    /// `None` goes back to the default.
+    Config {
+        resource: Resource,
+        name: String,
+        value: Option<String>,
+    },
+    ProducerIds {
+        broker: BrokerId,
+        /// Of the broker that gets the block.
+        epoch: BrokerEpoch,
+        next: ProducerId,
+    },
+    FeatureLevel {
+        name: String,
+        level: i16,
+    },
+    /// `None` takes the quota away.
+    ClientQuota {
+        entity: QuotaEntity,
+        key: String,
+        value: Option<QuotaValue>,
+    },
+    /// `None` deletes the credential.
+    ScramCredential {
+        user: String,
+        mechanism: i8,
+        iterations: Option<i32>,
+    },
+}
+
+/// What a configuration belongs to.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Resource {
+    Topic(String),
+    /// `None` is every broker.
+    Broker(Option<BrokerId>),
+    Group(String),
+    /// A subscription to the metrics of clients.
+    ClientMetrics(String),
+}

@@ -1,0 +1,507 @@
+//! Which value a configuration has, and where it comes from.
+//!
+//! From strongest to weakest: the topic's own, this broker's dynamic, the cluster's dynamic, what klar was started with
+//! (`--set`), Kafka's default. Within one level a name comes before its weaker synonyms (`log.retention.ms` before
+//! `log.retention.hours`). A group's value overrides the broker's.
+
+use std::collections::BTreeMap;
+
+use klar_base::ids::BrokerId;
+use klar_wire::records::{Codec, Packing};
+
+use super::configs::{
+    BROKER_ROWS, BadValue, BrokerRow, TOPIC_ROWS, TopicRow, broker_row, check_value, list_elements,
+    topic_row,
+};
+use super::group_configs::{Behind, GroupRow, group_row};
+use super::ignored_configs::{is_internal, why_ignored};
+use super::image::{Image, TopicImage};
+use super::record::Resource;
+
+/// Where a value comes from, with the numbers DescribeConfigs uses.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ConfigSource {
+    Topic = 1,
+    DynamicBroker = 2,
+    DynamicCluster = 3,
+    Static = 4,
+    Default = 5,
+    ClientMetrics = 7,
+    Group = 8,
+}
+
+/// One place a value could come from: DescribeConfigs calls it a synonym.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Step {
+    pub name: &'static str,
+    pub value: String,
+    pub source: ConfigSource,
+}
+
+/// A configuration's value with every place it could have come from, strongest first.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct EffectiveConfig {
+    /// `None` for a broker configuration that is unset (a weaker name decides instead).
+    pub value: Option<String>,
+    pub source: ConfigSource,
+    /// Those Kafka lists: from the first place that has the strongest name on, each in its own unit.
+    pub steps: Vec<Step>,
+}
+
+/// One place with a value, as it is written there.
+struct Found<'a> {
+    name: &'static str,
+    /// To the unit of what is asked for.
+    factor: i64,
+    value: &'a str,
+    source: ConfigSource,
+}
+
+/// What a broker was started with, checked.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BrokerSettings {
+    broker: BrokerId,
+    statics: BTreeMap<String, String>,
+}
+
+/// One topic's configurations as the numbers the broker works with.
+#[derive(Debug, Clone, PartialEq)]
+pub struct TopicSettings {
+    pub compact: bool,
+    pub delete: bool,
+    pub delete_retention_ms: i64,
+    pub min_cleanable_dirty_ratio: f64,
+    pub min_compaction_lag_ms: i64,
+    pub max_compaction_lag_ms: i64,
+    pub index_interval_bytes: u32,
+    pub max_message_bytes: u32,
+    pub timestamp_after_max_ms: i64,
+    pub timestamp_before_max_ms: i64,
+    pub log_append_time: bool,
+    pub min_insync_replicas: u32,
+    /// `None` keeps batches as their producers packed them.
+    pub packing: Option<Packing>,
+    /// `None` is no limit.
+    pub retention_bytes: Option<u64>,
+    /// `None` is no limit.
+    pub retention_ms: Option<i64>,
+    pub segment_bytes: u32,
+    pub segment_index_bytes: u32,
+    pub segment_ms: i64,
+}
+
+impl BrokerSettings {
+    /// Takes what `--set` gave, later ones winning. A name that Kafka does not define is kept, as Kafka does: it may
+    /// be a plugin's.
+    ///
+    /// # Errors
+    /// A value that is not allowed.
+    pub fn new<'a>(
+        broker: BrokerId,
+        set: impl IntoIterator<Item = (&'a str, &'a str)>,
+    ) -> Result<BrokerSettings, BadValue> {
+        let mut statics = BTreeMap::new();
+        for (name, value) in set {
+            let value = match broker_row(name) {
+                Some(row) => {
+                    check_value(name, row.kind, row.allowed, value)?;
+                    row.kind.rewritten(value)
+                }
+                None => value.to_owned(),
+            };
+            statics.insert(name.to_owned(), value);
+        }
+        Ok(BrokerSettings { broker, statics })
+    }
+
+    /// Writes down what klar's own options decided, by Kafka's names, whatever `--set` said.
+    pub fn set_decided(&mut self, decided: impl IntoIterator<Item = (&'static str, String)>) {
+        let decided = decided.into_iter();
+        self.statics
+            .extend(decided.map(|(name, value)| (name.to_owned(), value)));
+    }
+
+    /// Names given at the start that Kafka does not define.
+    pub fn custom_names(&self) -> impl Iterator<Item = &str> {
+        let names = self.statics.keys().map(String::as_str);
+        names.filter(|name| broker_row(name).is_none())
+    }
+
+    /// The value of a broker configuration and where it comes from.
+    pub fn broker_config(&self, image: &Image, row: &'static BrokerRow) -> EffectiveConfig {
+        let own = [(row.name, 1)];
+        // Kafka lists those that would decide without it, too.
+        let weaker = |topic: &&TopicRow| topic.falls_back_to.iter().any(|(n, _)| *n == row.name);
+        let names = TOPIC_ROWS.iter().find(weaker);
+        let names = names.map_or(&own[..], |topic| topic.falls_back_to);
+        let found = self.found(image, names).collect();
+        let mut config = EffectiveConfig::new(None, row.name, found);
+        config.value = config.steps.first().map(|step| step.value.clone());
+        config
+    }
+
+    /// The value of a topic configuration for a topic that overrides `overrides`.
+    pub fn topic_config(
+        &self,
+        image: &Image,
+        overrides: &BTreeMap<String, String>,
+        row: &'static TopicRow,
+    ) -> EffectiveConfig {
+        let own = overrides.get(row.name).map(|value| Step {
+            name: row.name,
+            value: row.kind.rewritten(value),
+            source: ConfigSource::Topic,
+        });
+        let strongest = row.falls_back_to.first().map_or("", |(name, _)| name);
+        let found = self.found(image, row.falls_back_to).collect();
+        let mut config = EffectiveConfig::new(own, strongest, found);
+        config.value = config.value.or(row.default.map(str::to_owned));
+        config
+    }
+
+    /// The value of a group's configuration.
+    pub fn group_config(
+        &self,
+        image: &Image,
+        group: &str,
+        row: &'static GroupRow,
+    ) -> EffectiveConfig {
+        let own = image.configs_of(&Resource::Group(group.to_owned()));
+        let own = own.and_then(|own| own.get(row.name)).map(|value| Step {
+            name: row.name,
+            value: row.kind.rewritten(value),
+            source: ConfigSource::Group,
+        });
+        let default = match row.stands_for {
+            Behind::Default(value) => Some(Found {
+                name: row.name,
+                factor: 1,
+                value,
+                source: ConfigSource::Default,
+            }),
+            _ => None,
+        };
+        let Some(behind) = row.synonym() else {
+            return EffectiveConfig::new(own, row.name, default.into_iter().collect());
+        };
+        let names = [(behind.name, 1)];
+        let found = self.found(image, &names).collect();
+        EffectiveConfig::new(own, behind.name, found)
+    }
+
+    /// A number that a group's configuration comes to, held between its bounds of the broker. `None` if the group
+    /// does not set it.
+    pub fn group_number(&self, image: &Image, group: &str, name: &str) -> Option<i64> {
+        let row = group_row(name).expect("callers name rows of the table");
+        let config = self.group_config(image, group, row);
+        let number = config.value?.parse::<i64>().ok()?;
+        let bound = |row: Option<&'static BrokerRow>| Some(self.number(image, row?.name));
+        let (low, high) = row.bounds();
+        let number = number.min(bound(high).unwrap_or(i64::MAX));
+        let number = number.max(bound(low).unwrap_or(i64::MIN));
+        (config.source == ConfigSource::Group).then_some(number)
+    }
+
+    /// Every place that has one of these names, strongest first.
+    fn found<'a>(
+        &'a self,
+        image: &'a Image,
+        names: &'a [(&'static str, i64)],
+    ) -> impl Iterator<Item = Found<'a>> {
+        let levels = [
+            (
+                ConfigSource::DynamicBroker,
+                image.broker_configs(Some(self.broker)),
+            ),
+            (ConfigSource::DynamicCluster, image.broker_configs(None)),
+            (ConfigSource::Static, Some(&self.statics)),
+        ];
+        let set = levels.into_iter().flat_map(move |(source, values)| {
+            names.iter().filter_map(move |(name, factor)| {
+                Some(Found {
+                    name,
+                    factor: *factor,
+                    value: values?.get(*name)?,
+                    source,
+                })
+            })
+        });
+        let defaults = names.iter().filter_map(|(name, factor)| {
+            Some(Found {
+                name,
+                factor: *factor,
+                value: broker_row(name)?.default?,
+                source: ConfigSource::Default,
+            })
+        });
+        set.chain(defaults)
+    }
+
+    /// The value of a broker configuration as it is written.
+    fn value(&self, image: &Image, name: &str) -> Option<String> {
+        let row = broker_row(name).expect("callers name rows of the table");
+        let names = [(row.name, 1)];
+        let value = self.found(image, &names).next()?.value.to_owned();
+        Some(value)
+    }
+
+    /// A number that a broker configuration has.
+    pub fn number(&self, image: &Image, name: &str) -> i64 {
+        let value = self.value(image, name).unwrap_or_default();
+        value.parse().unwrap_or(0)
+    }
+
+    /// Whether a broker configuration is true.
+    pub fn flag(&self, image: &Image, name: &str) -> bool {
+        let value = self.value(image, name).unwrap_or_default();
+        value.eq_ignore_ascii_case("true")
+    }
+
+    /// What a broker configuration is set to; `None` when it is unset.
+    pub fn text(&self, image: &Image, name: &str) -> Option<String> {
+        self.value(image, name)
+    }
+
+    /// What a topic configuration is for one topic.
+    fn topic_value(&self, image: &Image, topic: &TopicImage, name: &str) -> String {
+        let row = topic_row(name).expect("callers name rows of the table");
+        let config = self.topic_config(image, &topic.configs, row);
+        config.value.unwrap_or_default()
+    }
+
+    /// min.insync.replicas of a topic: what [`BrokerSettings::topic`] says too, without reading all others.
+    pub fn min_insync_replicas(&self, image: &Image, topic: &TopicImage) -> usize {
+        let value = self.topic_value(image, topic, "min.insync.replicas");
+        value.parse().unwrap_or(1)
+    }
+
+    /// Whether a topic's partitions may be led by a replica that lacks committed records.
+    pub fn allows_unclean_election(&self, image: &Image, topic: &TopicImage) -> bool {
+        let value = self.topic_value(image, topic, "unclean.leader.election.enable");
+        value.eq_ignore_ascii_case("true")
+    }
+
+    /// Every broker configuration: name, value, whether it is the default.
+    pub fn all(&self, image: &Image) -> Vec<(String, String, bool)> {
+        BROKER_ROWS
+            .iter()
+            .map(|row| {
+                let config = self.broker_config(image, row);
+                let default = config.source == ConfigSource::Default;
+                (
+                    row.name.to_owned(),
+                    config.value.unwrap_or_default(),
+                    default,
+                )
+            })
+            .collect()
+    }
+
+    /// What a topic with these overrides works with. Values were checked when they were set; one that an
+    /// older klar allowed and this one cannot read counts as unset.
+    pub fn topic(&self, image: &Image, overrides: &BTreeMap<String, String>) -> TopicSettings {
+        let text = |name: &str| {
+            let row = topic_row(name).expect("the names below are rows of the table");
+            self.topic_config(image, overrides, row)
+                .value
+                .unwrap_or_default()
+        };
+        let number = |name: &str| text(name).parse::<i64>().unwrap_or(0);
+        let size = |name: &str| u32::try_from(number(name)).unwrap_or(u32::MAX);
+        let policy = text("cleanup.policy");
+        TopicSettings {
+            compact: list_elements(&policy).any(|p| p == "compact"),
+            delete: list_elements(&policy).any(|p| p == "delete"),
+            delete_retention_ms: number("delete.retention.ms"),
+            min_cleanable_dirty_ratio: text("min.cleanable.dirty.ratio").parse().unwrap_or(0.5),
+            min_compaction_lag_ms: number("min.compaction.lag.ms"),
+            max_compaction_lag_ms: number("max.compaction.lag.ms"),
+            index_interval_bytes: size("index.interval.bytes"),
+            max_message_bytes: size("max.message.bytes"),
+            timestamp_after_max_ms: number("message.timestamp.after.max.ms"),
+            timestamp_before_max_ms: number("message.timestamp.before.max.ms"),
+            log_append_time: text("message.timestamp.type") == "LogAppendTime",
+            min_insync_replicas: size("min.insync.replicas"),
+            packing: packing(&text("compression.type"), text),
+            retention_bytes: u64::try_from(number("retention.bytes")).ok(),
+            retention_ms: Some(number("retention.ms")).filter(|ms| *ms >= 0),
+            segment_bytes: match number("internal.segment.bytes") {
+                1.. => size("internal.segment.bytes"),
+                _ => size("segment.bytes"),
+            },
+            segment_index_bytes: size("segment.index.bytes"),
+            segment_ms: number("segment.ms"),
+        }
+    }
+
+    /// The topic configurations that are `wanted`, for a topic with these overrides. What Kafka keeps to itself is
+    /// there only if the topic overrides it.
+    pub fn topic_configs(
+        &self,
+        image: &Image,
+        overrides: &BTreeMap<String, String>,
+        wanted: impl Fn(&str) -> bool,
+    ) -> Vec<(&'static TopicRow, EffectiveConfig)> {
+        let shown = |name: &str| !is_internal(name) || overrides.contains_key(name);
+        let rows = TOPIC_ROWS.iter();
+        rows.filter(|row| wanted(row.name) && shown(row.name))
+            .map(|row| (row, self.topic_config(image, overrides, row)))
+            .collect()
+    }
+}
+
+impl EffectiveConfig {
+    /// `own` decides if it is there, or else the first of `found`. What is listed begins with `strongest`.
+    fn new(own: Option<Step>, strongest: &str, found: Vec<Found>) -> EffectiveConfig {
+        let first = found.first().map(|found| scaled(found.value, found.factor));
+        let value = own.as_ref().map(|own| own.value.clone()).or(first);
+        let listed = found.iter().skip_while(|found| found.name != strongest);
+        let listed = listed.map(|found| Step {
+            name: found.name,
+            value: found.value.to_owned(),
+            source: found.source,
+        });
+        let steps: Vec<Step> = own.into_iter().chain(listed).collect();
+        EffectiveConfig {
+            value,
+            source: steps.first().map_or(ConfigSource::Default, |s| s.source),
+            steps,
+        }
+    }
+}
+
+/// Whether Apache Kafka has a broker configuration of this name.
+pub fn is_broker_config(name: &str) -> bool {
+    broker_row(name).is_some()
+}
+
+/// Every name among these that klar takes without obeying it, with the reason.
+pub fn without_effect<'a>(
+    names: impl IntoIterator<Item = &'a str>,
+) -> Vec<(&'a str, &'static str)> {
+    let why = |name| match broker_row(name) {
+        Some(_) => why_ignored(name),
+        None => Some("neither Apache Kafka nor klar has a broker configuration of that name."),
+    };
+    let names = names.into_iter().collect::<std::collections::BTreeSet<_>>();
+    let ignored = names.into_iter();
+    ignored
+        .filter_map(|name| Some((name, why(name)?)))
+        .collect()
+}
+
+/// How batches are stored, by `compression.type` and the level of that codec.
+fn packing(codec: &str, text: impl Fn(&str) -> String) -> Option<Packing> {
+    let codec = match codec {
+        "uncompressed" => Codec::None,
+        // What is left is `producer`.
+        name => Codec::parse(name)?,
+    };
+    let level = match codec {
+        Codec::Gzip => text("compression.gzip.level").parse().ok(),
+        Codec::Zstd => text("compression.zstd.level").parse().ok(),
+        Codec::None | Codec::Snappy | Codec::Lz4 => None,
+    };
+    Some(Packing { codec, level })
+}
+
+/// A value in another unit: `-1` stays what it is (no limit), and what would overflow becomes the largest.
+fn scaled(value: &str, factor: i64) -> String {
+    match value.parse::<i64>() {
+        Ok(number) if factor != 1 && number >= 0 => number.saturating_mul(factor).to_string(),
+        Ok(number) if factor != 1 => number.max(-1).to_string(),
+        _ => value.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metadata::{Record, Resource};
+
+    fn settings(set: &[(&str, &str)]) -> BrokerSettings {
+        BrokerSettings::new(BrokerId(1), set.iter().copied()).expect("allowed")
+    }
+
+    fn retention(
+        settings: &BrokerSettings,
+        image: &Image,
+        own: &[(&str, &str)],
+    ) -> EffectiveConfig {
+        let own = own
+            .iter()
+            .map(|(n, v)| ((*n).to_owned(), (*v).to_owned()))
+            .collect();
+        let row = topic_row("retention.ms").expect("it is there");
+        settings.topic_config(image, &own, row)
+    }
+
+    #[test]
+    fn retention_is_seven_days_and_a_stronger_name_wins() {
+        let image = Image::default();
+        let config = retention(&settings(&[]), &image, &[]);
+        assert_eq!(config.value.as_deref(), Some("604800000"));
+        assert_eq!(config.source, ConfigSource::Default);
+        let set = settings(&[("log.retention.hours", "1"), ("log.retention.minutes", "2")]);
+        let config = retention(&set, &image, &[]);
+        assert_eq!(config.value.as_deref(), Some("120000"));
+        assert_eq!(config.steps, [], "Kafka lists none before log.retention.ms");
+        let config = retention(&set, &image, &[("retention.ms", "7")]);
+        assert_eq!(config.value.as_deref(), Some("7"));
+        assert_eq!(config.source, ConfigSource::Topic);
+    }
+
+    #[test]
+    fn dynamic_settings_of_a_broker_beat_the_clusters_and_the_started_ones() {
+        let mut image = Image::default();
+        let set = settings(&[("log.retention.ms", "1")]);
+        for (broker, value) in [(None, "2"), (Some(BrokerId(1)), "3")] {
+            image.apply(&Record::Config {
+                resource: Resource::Broker(broker),
+                name: "log.retention.ms".into(),
+                value: Some(value.into()),
+            });
+            let config = retention(&set, &image, &[]);
+            assert_eq!(config.value.as_deref(), Some(value));
+        }
+    }
+
+    #[test]
+    fn no_limit_in_hours_is_no_limit_in_milliseconds() {
+        let set = settings(&[("log.retention.hours", "-1")]);
+        assert_eq!(
+            set.topic(&Image::default(), &BTreeMap::new()).retention_ms,
+            None
+        );
+    }
+
+    #[test]
+    fn a_bad_value_is_refused_and_an_unknown_name_has_no_effect() {
+        let bad = BrokerSettings::new(BrokerId(1), [("num.partitions", "0")]);
+        assert_eq!(bad.expect_err("too few").name, "num.partitions");
+        let kept = settings(&[("no.such", "1"), ("num.partitions", "2")]);
+        assert!(kept.custom_names().eq(["no.such"]));
+        let told = without_effect(["no.such", "num.partitions"]);
+        assert_eq!(told.len(), 1);
+        assert_eq!(told[0].0, "no.such");
+    }
+
+    #[test]
+    fn values_are_read_as_kafka_reads_them() {
+        let own = [
+            ("retention.ms", " 7 "),
+            ("segment.ms", "+9"),
+            ("preallocate", "TRUE"),
+            ("cleanup.policy", "compact, delete"),
+            ("min.cleanable.dirty.ratio", "0.50"),
+        ];
+        let own = own.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let own = BTreeMap::from(own);
+        let (image, settings) = (Image::default(), settings(&[]));
+        let read = settings.topic_configs(&image, &own, |name| own.contains_key(name));
+        let read = read.into_iter().filter_map(|(_, config)| config.value);
+        let read: Vec<String> = read.collect();
+        assert_eq!(read, ["compact,delete", "0.5", "true", "7", "9"]);
+        assert_eq!(settings.topic(&image, &own).retention_ms, Some(7));
+    }
+}

@@ -1,0 +1,178 @@
+//! The records that a coordinator writes to `__transaction_state`, in Kafka's own format.
+
+use bytes::Bytes;
+use klar_base::ids::{ProducerEpoch, ProducerId};
+use klar_wire::messages::transaction_log_key::TransactionLogKey;
+use klar_wire::messages::transaction_log_value::{PartitionsSchema, TransactionLogValue};
+use klar_wire::{DecodeError, EncodeError, split_version, versioned};
+
+use super::transaction::{Partitions, Producer, Transaction, TransactionState};
+
+/// The only kind of key there is.
+const KIND: i16 = 0;
+/// The version values are written in; it has tagged fields.
+const VERSION: i16 = 1;
+
+/// A transactional id as it is from now on; `None`: nothing is known of it any more.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Record {
+    pub transactional_id: String,
+    pub transaction: Option<Transaction>,
+}
+
+/// Why bytes are not a coordinator's record.
+#[derive(Debug, thiserror::Error)]
+pub enum RecordError {
+    #[error("the record is cut")]
+    Cut,
+    #[error("the value has version {0}, which is not known to this klar")]
+    Version(i16),
+    #[error("a transaction is in state {0}, which is never written")]
+    State(i8),
+    #[error(transparent)]
+    Decode(#[from] DecodeError),
+}
+
+impl Record {
+    /// The record as key and value.
+    ///
+    /// # Errors
+    /// A text longer than the wire can carry.
+    pub fn encode(&self) -> Result<(Bytes, Option<Bytes>), EncodeError> {
+        let key = TransactionLogKey {
+            transactional_id: self.transactional_id.clone(),
+        };
+        let key = versioned(KIND, |writer| key.encode(writer, KIND))?;
+        let value = self.transaction.as_ref().map(|transaction| {
+            let value = value_of(transaction);
+            versioned(VERSION, |writer| value.encode(writer, VERSION))
+        });
+        Ok((key, value.transpose()?))
+    }
+
+    /// Reads a record; `None` if it is of a kind this klar does not know.
+    ///
+    /// # Errors
+    /// Bytes that are not what their kind says.
+    pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<Record>, RecordError> {
+        let (kind, mut key) = split_version(key).ok_or(RecordError::Cut)?;
+        if kind != KIND {
+            return Ok(None);
+        }
+        Ok(Some(Record {
+            transactional_id: TransactionLogKey::decode(&mut key, kind)?.transactional_id,
+            transaction: value.map(transaction_in).transpose()?,
+        }))
+    }
+}
+
+fn value_of(transaction: &Transaction) -> TransactionLogValue {
+    let partitions = transaction.partitions.iter();
+    let partitions = partitions.map(|(topic, indexes)| PartitionsSchema {
+        topic: topic.clone(),
+        partition_ids: indexes.iter().copied().collect(),
+    });
+    let partitions = partitions.collect();
+    TransactionLogValue {
+        producer_id: transaction.producer.id.0,
+        previous_producer_id: transaction.previous_id.0,
+        next_producer_id: transaction.next_id.0,
+        producer_epoch: transaction.producer.epoch.0,
+        transaction_timeout_ms: transaction.timeout_ms,
+        transaction_status: transaction.state as i8,
+        // Kafka writes null where there can be none.
+        transaction_partitions: match transaction.state {
+            TransactionState::Empty => None,
+            _ => Some(partitions),
+        },
+        transaction_last_update_timestamp_ms: transaction.updated_ms,
+        transaction_start_timestamp_ms: transaction.began_ms,
+        client_transaction_version: transaction.version,
+    }
+}
+
+fn transaction_in(value: &[u8]) -> Result<Transaction, RecordError> {
+    let (version, mut reader) = split_version(value).ok_or(RecordError::Cut)?;
+    if !(0..=VERSION).contains(&version) {
+        return Err(RecordError::Version(version));
+    }
+    let value = TransactionLogValue::decode(&mut reader, version)?;
+    let number = value.transaction_status;
+    let state = TransactionState::from_number(number).ok_or(RecordError::State(number))?;
+    let mut partitions = Partitions::new();
+    for topic in value.transaction_partitions.unwrap_or_default() {
+        if !topic.partition_ids.is_empty() {
+            let own = partitions.entry(topic.topic).or_default();
+            own.extend(topic.partition_ids);
+        }
+    }
+    Ok(Transaction {
+        state,
+        producer: Producer {
+            id: ProducerId(value.producer_id),
+            epoch: ProducerEpoch(value.producer_epoch),
+        },
+        last_epoch: ProducerEpoch::NONE,
+        previous_id: ProducerId(value.previous_producer_id),
+        next_id: ProducerId(value.next_producer_id),
+        timeout_ms: value.transaction_timeout_ms,
+        partitions,
+        began_ms: value.transaction_start_timestamp_ms,
+        updated_ms: value.transaction_last_update_timestamp_ms,
+        version: value.client_transaction_version,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use klar_base::ids::Time;
+
+    use super::*;
+
+    fn hex(bytes: &[u8]) -> String {
+        bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    }
+
+    #[test]
+    fn an_id_lies_as_kafka_writes_it_and_a_missing_value_forgets_it() {
+        let fresh = Transaction::fresh(Time::from_ms(5), ProducerId(7), 60_000);
+        let partitions = Partitions::from([("t".to_owned(), [3].into())]);
+        let record = Record {
+            transactional_id: "x".to_owned(),
+            transaction: Some(fresh.grown(Time::from_ms(6), &partitions, 2)),
+        };
+        let (key, value) = record.encode().expect("it is short");
+        assert_eq!(hex(&key), "0000000178");
+        let value = value.expect("it has one");
+        let wanted = [
+            "0001 0000000000000007 0000 0000ea60 01",
+            "02 0274 02 00000003 00 0000000000000006 0000000000000006",
+            "02 00 08 0000000000000007 02 02 0002",
+        ];
+        assert_eq!(hex(&value), wanted.concat().replace(' ', ""));
+        let read = Record::decode(&key, Some(&value)).expect("it is ours");
+        assert_eq!(read, Some(record));
+        let gone = Record::decode(&key, None).expect("it is ours");
+        assert_eq!(gone.map(|record| record.transaction), Some(None));
+    }
+
+    #[test]
+    fn what_cannot_be_read_says_why() {
+        let unknown = Record::decode(&[0, 9, 1], None);
+        assert!(matches!(unknown, Ok(None)));
+        assert!(matches!(Record::decode(&[0], None), Err(RecordError::Cut)));
+        let key = [0, 0, 0, 1, b'x'];
+        let newer = Record::decode(&key, Some(&[0, 9]));
+        assert!(matches!(newer, Err(RecordError::Version(9))));
+        let fresh = Transaction::fresh(Time::from_ms(5), ProducerId(7), 60_000);
+        let record = Record {
+            transactional_id: "x".to_owned(),
+            transaction: Some(fresh),
+        };
+        let (_, value) = record.encode().expect("it is short");
+        let mut value = value.expect("it has one").to_vec();
+        value[2 + 8 + 2 + 4] = 6;
+        let dead = Record::decode(&key, Some(&value));
+        assert!(matches!(dead, Err(RecordError::State(6))));
+    }
+}

@@ -1,0 +1,156 @@
+//! What operating systems do differently: files, ports, signals, the console, the pointer, the keyring, and the socket of `klar ctl`.
+//!
+//! `unix` and `windows` offer the same functions with the same promises. The Unix functions document them, and the Windows
+//! ones document what differs. No other module names an operating system's interfaces.
+
+#[cfg(feature = "window")]
+mod keyring;
+#[cfg(unix)]
+mod unix;
+mod user_files;
+#[cfg(windows)]
+mod windows;
+
+#[cfg(feature = "window")]
+pub use keyring::Keyring;
+pub use this::files::{
+    MAPS_FILES, absolute, exact, make_private_dir, owner, patiently, read_at, sync_path, volume,
+    write_all_at,
+};
+pub use this::local::{
+    LocalAcceptor, LocalClient, LocalListener, LocalStream, connect, local_path,
+};
+#[cfg(feature = "window")]
+pub use this::pointer::Pointer;
+pub use this::process::{
+    HOLD, StopSignals, bind, leave_own_console, open_files, raise_open_files, shows_colours,
+    without_console,
+};
+#[cfg(unix)]
+use unix as this;
+pub use user_files::{NewFile, open_regular};
+#[cfg(windows)]
+use windows as this;
+
+/// The size of a volume, bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Volume {
+    pub total: u64,
+    /// What this process may still write.
+    pub usable: u64,
+}
+
+/// How a port is kept from other programs while nobody listens on it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Hold {
+    /// By a bound socket that stays beside the one that listens.
+    Beside,
+    /// By a bound socket whenever none listens: two sockets never have the same port.
+    Between,
+    /// Not at all: a bound socket would keep the port from us, too.
+    Never,
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{Read as _, Write as _};
+
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+    use super::*;
+
+    #[test]
+    fn bytes_are_read_and_written_where_they_are_wanted() {
+        let file = tempfile::tempfile().unwrap();
+        write_all_at(&file, b"records", 3).unwrap();
+        write_all_at(&file, b"R", 3).unwrap();
+        let mut read = [7; 12];
+        assert_eq!(read_at(&file, &mut read, 2).unwrap(), 8);
+        assert_eq!(&read[..9], b"\0Records\x07");
+        assert_eq!(read_at(&file, &mut read, 10).unwrap(), 0, "behind its end");
+    }
+
+    #[test]
+    fn files_and_directories_are_synced_and_missing_ones_are_not() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("file");
+        std::fs::write(&file, b"x").unwrap();
+        sync_path(&file).unwrap();
+        sync_path(dir.path()).unwrap();
+        let gone = sync_path(&dir.path().join("gone")).unwrap_err();
+        assert_eq!(gone.kind(), std::io::ErrorKind::NotFound);
+    }
+
+    /// Windows takes some names for devices, also with an ending, unless it is asked for exactly this one.
+    #[test]
+    fn names_of_devices_are_names_of_directories_like_others() {
+        let home = tempfile::tempdir().unwrap();
+        for name in [
+            "con.orders-0",
+            "nul.x-0",
+            "aux",
+            "com1.a-0",
+            "ends.with-dot.",
+        ] {
+            let dir = home.path().join(name);
+            std::fs::create_dir_all(exact(&dir)).unwrap();
+            std::fs::write(exact(&dir.join("nul")), b"x").unwrap();
+            let listed = std::fs::read_dir(exact(home.path())).unwrap();
+            let mut listed = listed.map(|entry| entry.unwrap().file_name());
+            assert!(listed.any(|listed| listed == name), "{name}");
+            std::fs::remove_dir_all(exact(&dir)).unwrap();
+        }
+    }
+
+    #[test]
+    fn a_private_directory_is_made_with_its_parents_and_left_as_it_is() {
+        let home = tempfile::tempdir().unwrap();
+        let dir = home.path().join("a/b");
+        make_private_dir(&dir).unwrap();
+        std::fs::write(dir.join("file"), b"x").unwrap();
+        make_private_dir(&dir).unwrap();
+        assert!(dir.join("file").exists());
+        let below_a_file = make_private_dir(&dir.join("file/c"));
+        assert!(below_a_file.is_err());
+    }
+
+    #[test]
+    fn a_local_socket_takes_one_asker_after_another() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = local_path(&dir.path().join("socket"));
+        let listener = LocalListener::bind(&path).unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .unwrap();
+        let mut acceptor = {
+            let _entered = runtime.enter();
+            listener.acceptor().unwrap()
+        };
+        let asked = std::thread::spawn({
+            let path = path.clone();
+            move || {
+                for n in 0..3_u8 {
+                    let mut client = connect(&path).unwrap();
+                    client.write_all(&[n]).unwrap();
+                    let mut answer = Vec::new();
+                    client.read_to_end(&mut answer).unwrap();
+                    assert_eq!(answer, [n; 1000]);
+                }
+            }
+        });
+        runtime.block_on(async {
+            for _ in 0..3 {
+                let mut stream = acceptor.accept().await.unwrap();
+                let n = stream.read_u8().await.unwrap();
+                stream.write_all(&[n; 1000]).await.unwrap();
+            }
+        });
+        asked.join().unwrap();
+        drop((acceptor, listener));
+        assert_eq!(
+            connect(&path).unwrap_err().kind(),
+            std::io::ErrorKind::NotFound
+        );
+    }
+}

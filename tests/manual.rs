@@ -1,0 +1,229 @@
+//! The tables of the manual (docs/), written from the program itself: keys, commands, options, APIs.
+//!
+//! A test fails when a page says something else than the program. `make manual` writes the tables anew.
+
+#![allow(clippy::unwrap_used)]
+
+use std::fs;
+use std::path::PathBuf;
+
+use clap::{Arg, ArgAction, Command};
+use klar_app::actions::{Action, KeyEffect, TABLE, VIEW_KEYS};
+use klar_app::views;
+use klar_wire::apis::api;
+use regex::Regex;
+
+/// Set by `make manual`: tables are written instead of compared.
+const WRITE: &str = "KLAR_WRITE_MANUAL";
+
+fn root() -> PathBuf {
+    let given = std::env::var_os("CARGO_MANIFEST_DIR");
+    given.map_or_else(|| env!("CARGO_MANIFEST_DIR").into(), PathBuf::from)
+}
+
+/// Compares the lines between `<!-- NAME: begin -->` and `<!-- NAME: end -->` of a page with these, or writes them there.
+fn page_has(page: &str, name: &str, lines: &[String]) {
+    let path = root().join("docs").join(page);
+    let text = fs::read_to_string(&path).unwrap();
+    let (begin, end) = (
+        format!("<!-- {name}: begin -->\n"),
+        format!("<!-- {name}: end -->"),
+    );
+    let (before, rest) = text.split_once(&begin).expect("the page has the mark");
+    let (there, after) = rest.split_once(&end).expect("the page has the end mark");
+    let table = format!("{}\n", lines.join("\n"));
+    if std::env::var_os(WRITE).is_some() {
+        fs::write(&path, format!("{before}{begin}{table}{end}{after}")).unwrap();
+        return;
+    }
+    let missing = lines.iter().find(|line| !there.contains(line.as_str()));
+    assert!(
+        there == table,
+        "docs/{page} differs from the program, at {missing:?}. Run `make manual`, or {WRITE}=1 on this test."
+    );
+}
+
+fn row(cells: &[&str]) -> String {
+    format!("| {} |", cells.join(" | ").replace('\n', " "))
+}
+
+fn code(text: &str) -> String {
+    format!("`{text}`")
+}
+
+#[test]
+fn the_manual_has_every_key() {
+    let mut lines = vec![row(&["key", "does", "works in"]), "|---|---|---|".into()];
+    let views = views::all();
+    for (view, key) in views.iter().zip(VIEW_KEYS) {
+        let does = match view.name() {
+            "Show me" => "Show me".to_owned(),
+            name => format!("Show {name}"),
+        };
+        lines.push(row(&[&code(key.symbol_or_name()), &does, "every view"]));
+    }
+    let (every_view, one_view): (Vec<_>, Vec<_>) = TABLE.iter().partition(|s| s.view.is_none());
+    for section in every_view.into_iter().rev().chain(one_view) {
+        let view = views.iter().find(|view| Some(view.key()) == section.view);
+        let place = view.map_or("every view", |view| view.name());
+        let actions = section.actions.iter();
+        lines.extend(actions.map(|action| key_row(action, place)));
+    }
+    page_has("window.md", "keys", &lines);
+}
+
+fn key_row(action: &Action, place: &str) -> String {
+    let key = match action.keys {
+        Some(keys) if keys.effect == KeyEffect::Breaks => format!("{} •", code(&keys.label(false))),
+        Some(keys) => code(&keys.label(false)),
+        None => "palette".to_owned(),
+    };
+    row(&[&key, action.name, place])
+}
+
+#[test]
+fn the_manual_has_every_option() {
+    let klar = klar::cli::grammar();
+    let mut lines = vec![row(&["option", "does"]), "|---|---|".into()];
+    lines.extend(options(&klar).map(|arg| row(&[&code(&usage(arg)), &does(arg)])));
+    page_has("ctl.md", "options", &lines);
+}
+
+#[test]
+fn the_manual_has_every_ctl_command() {
+    let klar = klar::cli::grammar();
+    let ctl = klar.find_subcommand("ctl").unwrap();
+    let mut commands = vec![row(&["`klar ctl …`", "does"]), "|---|---|".into()];
+    let mut more = vec![row(&["command", "option", "does"]), "|---|---|---|".into()];
+    for (name, command) in leaves(ctl, "") {
+        let arguments = command.get_positionals().map(usage);
+        let words: Vec<String> = [name.clone()].into_iter().chain(arguments).collect();
+        let about = command.get_about().unwrap().to_string();
+        commands.push(row(&[&code(&words.join(" ")), &escaped(&about)]));
+        let own = options(command).filter(|arg| !arg.is_global_set());
+        more.extend(own.map(|arg| row(&[&code(&name), &code(&usage(arg)), &does(arg)])));
+    }
+    page_has("ctl.md", "commands", &commands);
+    page_has("ctl.md", "command options", &more);
+}
+
+#[test]
+fn the_manual_has_every_option_of_a_copy() {
+    let klar = klar::cli::grammar();
+    let own = options(klar.find_subcommand("copy").unwrap()).filter(|arg| !arg.is_global_set());
+    let mut lines = vec![row(&["option", "does"]), "|---|---|".into()];
+    lines.extend(own.map(|arg| row(&[&code(&usage(arg)), &does(arg)])));
+    page_has("copying.md", "options", &lines);
+}
+
+/// Commands that have none below them, with all their words.
+fn leaves<'a>(command: &'a Command, words: &str) -> Vec<(String, &'a Command)> {
+    let below = command.get_subcommands().filter(|c| c.get_name() != "help");
+    let each = below.flat_map(|command| {
+        let words = format!("{words} {}", command.get_name());
+        if command.has_subcommands() {
+            leaves(command, &words)
+        } else {
+            vec![(words.trim().to_owned(), command)]
+        }
+    });
+    each.collect()
+}
+
+/// The options of a command that its help names.
+fn options(command: &Command) -> impl Iterator<Item = &Arg> {
+    let named = command.get_arguments().filter(|arg| !arg.is_positional());
+    named.filter(|arg| !arg.is_hide_set() && !["help", "version"].contains(&arg.get_id().as_str()))
+}
+
+/// `--port P`, `--yes`, `BROKER`, `[NAME]`, `freeze|thaw`.
+fn usage(arg: &Arg) -> String {
+    let takes = arg.get_action().takes_values();
+    let choices = arg.get_possible_values();
+    let names = if arg.is_positional() && !choices.is_empty() {
+        choices
+            .iter()
+            .map(|one| one.get_name())
+            .collect::<Vec<_>>()
+            .join("\\|")
+    } else {
+        escaped(&arg.get_value_names().unwrap_or_default().join(" "))
+    };
+    let several = matches!(arg.get_action(), ArgAction::Append);
+    let value = format!("{names}{}", if several { "…" } else { "" });
+    match arg.get_long() {
+        Some(long) if takes => format!("--{long} {value}"),
+        Some(long) => format!("--{long}"),
+        None if arg.is_required_set() => value,
+        None => format!("[{value}]"),
+    }
+}
+
+/// An option's help with its choices and its default, as `--help` prints them.
+fn does(arg: &Arg) -> String {
+    let mut text = arg.get_help().map(ToString::to_string).unwrap_or_default();
+    if arg.get_action().takes_values() {
+        for choice in arg.get_possible_values() {
+            let help = choice.get_help().map(|help| format!(": {help}"));
+            text += &format!("; `{}`{}", choice.get_name(), help.unwrap_or_default());
+        }
+        let defaults = arg.get_default_values().iter();
+        let defaults = defaults.filter(|value| !value.is_empty());
+        let defaults: Vec<_> = defaults.map(|value| value.to_string_lossy()).collect();
+        if !defaults.is_empty() {
+            text += &format!(" [default: {}]", defaults.join(" "));
+        }
+    }
+    escaped(&text)
+}
+
+fn escaped(text: &str) -> String {
+    text.replace('|', "\\|").replace('<', "&lt;")
+}
+
+#[test]
+fn the_manual_has_every_api() {
+    let mut lines = vec![
+        row(&["API", "key", "versions", "differs from Apache Kafka"]),
+        "|---|---|---|---|".into(),
+    ];
+    let files = files_of_apis();
+    let mut apis: Vec<_> = klar_broker::answered_apis().map(api).collect();
+    apis.sort_by_key(|api| api.name);
+    for api in apis {
+        let (_, file) = files.iter().find(|(name, _)| name == api.name).unwrap();
+        let versions = format!("{}–{}", api.advertised_min, api.advertised_max);
+        let key = (api.key as i16).to_string();
+        lines.push(row(&[api.name, &key, &versions, &differs(file)]));
+    }
+    page_has("apis.md", "apis", &lines);
+}
+
+/// Each answered API with the file that answers it, read from the broker's table.
+fn files_of_apis() -> Vec<(String, String)> {
+    let table = fs::read_to_string(root().join("src/broker/api/mod.rs")).unwrap();
+    let rows = Regex::new(r"row\(\s*ApiKey::(\w+),\s*(\w+)::\w+,?\s*\)").unwrap();
+    let found = rows.captures_iter(&table);
+    found
+        .map(|row| (row[1].to_owned(), row[2].to_owned()))
+        .collect()
+}
+
+/// What a file's header says under `Differs from Apache Kafka:`.
+fn differs(file: &str) -> String {
+    let path = format!("src/broker/api/{file}.rs");
+    let text = fs::read_to_string(root().join(path)).unwrap();
+    let header = text.lines().map_while(|line| line.strip_prefix("//!"));
+    let header: String = header.map(|line| format!("{}\n", line.trim())).collect();
+    let (_, said) = header
+        .split_once("Differs from Apache Kafka:")
+        .expect("tests/tidy.rs wants it");
+    let said = said.trim().replace("[`", "`").replace("`]", "`");
+    match said.trim_end_matches('.') {
+        "in nothing" | "nothing known" => String::new(),
+        _ => {
+            let (first, rest) = said.split_at(1);
+            escaped(&(first.to_uppercase() + rest))
+        }
+    }
+}
