@@ -91,7 +91,7 @@ slow-motion: build-packages
 	  pace::a_minute_at_a_hundredth_with_a_kill_in_it -- --ignored --exact --nocapture
 
 resets: build-packages
-	KLAR_RESETS=$(or $(ROUNDS),100) cargo test --release --locked --no-default-features --test cluster \
+	KLAR_RESETS=$(or $(ROUNDS),100) cargo test --release --locked -p klar-cluster --test embedded \
 	  embedded::resets_in_a_row -- --ignored --exact --nocapture
 
 bench: build-packages

@@ -8,14 +8,14 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use klar::cluster::{Cluster, ClusterConfig};
-use klar::ids::{BrokerId, Offset, PartitionIndex, partition_for_key};
-use klar::inspect::{
+use klar_base::ids::{BrokerId, Offset, PartitionIndex, partition_for_key};
+use klar_cluster::sources::LiveSource;
+use klar_cluster::{Cluster, ClusterConfig};
+use klar_inspect::{
     BrokerState, ClusterSnapshot, Command, ConsumerSnapshot, ConsumerState, EventKind, GroupMember,
     PaceSnapshot,
 };
-use klar::source::Source;
-use klar::source::live::LiveSource;
+use klar_source::Source;
 use klar_source::lessons::{Lesson, Phase, Run};
 
 /// How long an answer may take before the lesson counts as wrong. Nothing is measured by it.
@@ -342,7 +342,7 @@ impl Answered<'_> {
 }
 
 fn dir() -> std::path::PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("src/source/lessons/files")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../source/lessons/files")
 }
 
 pub(crate) fn read(file: &str) -> Lesson {

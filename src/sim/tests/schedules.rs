@@ -4,8 +4,6 @@
 
 #![allow(clippy::unwrap_used)]
 
-mod ended;
-
 use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -16,7 +14,7 @@ const SEEDS: RangeInclusive<u64> = 1..=8;
 
 #[test]
 fn kept_schedules_stay_fine() {
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/sim/kept");
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/kept");
     let files = std::fs::read_dir(&dir).unwrap();
     let kept = files.map(|entry| {
         let path = entry.unwrap().path();

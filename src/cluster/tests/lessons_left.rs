@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
-use klar::cluster::{Cluster, ClusterConfig};
-use klar::inspect::{ClusterSnapshot, Command, EventKind};
-use klar::source::Source;
-use klar::source::live::LiveSource;
+use klar_cluster::sources::LiveSource;
+use klar_cluster::{Cluster, ClusterConfig};
+use klar_inspect::{ClusterSnapshot, Command, EventKind};
+use klar_source::Source;
 use klar_source::lessons::{Phase, Run};
 
 use crate::lessons::{leave, read, until};

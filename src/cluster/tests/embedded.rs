@@ -1,13 +1,13 @@
-//! A cluster in the process of a test: the methods of `klar::Cluster`.
+//! A cluster in the process of a test: the methods of `klar_cluster::Cluster`.
 
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use klar::Cluster;
-use klar::ClusterConfig;
-use klar::ClusterError;
-use klar::ids::{BrokerId, Offset, PartitionIndex};
-use klar::inspect::{ClusterSnapshot, Command};
+use klar_base::ids::{BrokerId, Offset, PartitionIndex};
+use klar_cluster::Cluster;
+use klar_cluster::ClusterConfig;
+use klar_cluster::ClusterError;
+use klar_inspect::{ClusterSnapshot, Command};
 
 fn values(cluster: &Cluster, topic: &str) -> Vec<String> {
     let records = cluster.records(topic).unwrap();

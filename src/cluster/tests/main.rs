@@ -1,0 +1,7 @@
+//! Clusters in the test's own process: the methods that Rust tests use, and every lesson from start to end.
+
+#![allow(clippy::unwrap_used)]
+
+mod embedded;
+mod lessons;
+mod lessons_left;
