@@ -10,7 +10,7 @@ WINDOW_PACKAGES := libx11-6=libX11.so.6 libxcursor1=libXcursor.so.1 libxi6=libXi
   libxkbcommon-x11-0=libxkbcommon-x11.so.0 libwayland-egl1=libwayland-egl.so.1 'libgl1=libGL.so.1|libegl1=libEGL.so.1' 'libgl1-mesa-dri=libGLX_mesa.so.0|libglx-nvidia0=libGLX_nvidia.so.0'
 HAS_DISPLAY := $(if $(DISPLAY)$(WAYLAND_DISPLAY),yes,)
 
-.PHONY: help run test pictures sim plant clients compare failover soak slow-motion resets bench frames fuzz manual looks screenshots dist windows cargo build-packages
+.PHONY: help run test pictures sim plant clients compare failover soak slow-motion resets bench frames fuzz manual looks screenshots dist windows licences cargo build-packages
 
 help:
 	@echo 'make run      build klar and open the window (without a display: serve)'
@@ -29,6 +29,7 @@ help:
 	@echo 'make fuzz     every fuzz target (SECONDS=600 each)'
 	@echo 'make dist     every package to download, checked, in target/dist (ARGS=deb for one of them)'
 	@echo 'make windows  see that klar still compiles for Windows'
+	@echo 'make licences check the licences and sources of all dependencies with cargo deny'
 	@echo 'make manual   write the tables of docs/ anew from the program'
 	@echo 'make looks    keep how the window looks now as what tests compare with'
 	@echo 'make image    the headless klar as a container image, in a file that docker and podman load (Linux)'
@@ -129,3 +130,7 @@ windows: build-packages
 	@.ci/packages gcc-mingw-w64-x86-64=x86_64-w64-mingw32-gcc
 	@rustup target list --installed | grep -q $(WINDOWS) || rustup target add $(WINDOWS)
 	cargo check --locked --target $(WINDOWS)
+
+licences: build-packages
+	@cargo deny --version >/dev/null 2>&1 || cargo install --locked cargo-deny
+	cargo deny --locked check licenses sources
