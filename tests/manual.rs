@@ -202,7 +202,7 @@ fn the_manual_has_every_api() {
 /// Each answered API with the file that answers it, read from the broker's table.
 fn files_of_apis() -> Vec<(String, String)> {
     let table = fs::read_to_string(root().join("src/broker/api/mod.rs")).unwrap();
-    let rows = Regex::new(r"row\(\s*ApiKey::(\w+),\s*(\w+)::\w+,?\s*\)").unwrap();
+    let rows = Regex::new(r"row\(\s*ApiKey::(\w+),\s*(\w+)::\w+,").unwrap();
     let found = rows.captures_iter(&table);
     found
         .map(|row| (row[1].to_owned(), row[2].to_owned()))

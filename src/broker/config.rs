@@ -33,11 +33,12 @@ impl BrokerConfig {
         found.expect("whoever starts a broker gives it such a listener")
     }
 
-    /// The listener that a client came in through, by the port it reached.
-    pub fn listener_on(&self, port: u16) -> &Listener {
-        let mut listeners = self.listeners.iter();
-        let found = listeners.find(|listener| listener.address.port() == port);
-        found.unwrap_or_else(|| self.between_brokers())
+    /// The index of the listener that a client came in through, by the port it reached.
+    pub(crate) fn listener_on(&self, port: u16) -> usize {
+        let listeners = || self.listeners.iter();
+        let found = listeners().position(|listener| listener.address.port() == port);
+        let found = found.or_else(|| listeners().position(|listener| listener.between_brokers));
+        found.expect("whoever starts a broker gives it a listener between brokers")
     }
 }
 

@@ -13,6 +13,7 @@ use klar_wire::{ApiKey, ErrorCode};
 
 use super::CONNECTIONS_SHOWN;
 use super::config::ConnectionFacts;
+use super::dispatch::Asked;
 use super::event_rate::EventRate;
 
 /// Characters of a client id or software name that are kept.
@@ -21,9 +22,6 @@ const NAME_CHARS: usize = 128;
 const REASON_CHARS: usize = 512;
 /// APIs of a connection that are counted one by one; a client asks for a dozen.
 const ASKED_KEPT: usize = 24;
-
-/// How the client id of a forwarded request begins.
-pub(super) const FORWARDED: &str = "klar-forwarded:";
 
 /// One client connection.
 #[derive(Debug)]
@@ -146,13 +144,16 @@ impl Connections {
     }
 
     /// Who is asking, for the cause of an event.
-    pub fn who(&self, id: ConnectionId) -> String {
-        let Some(connection) = self.open.get(&id) else {
+    pub fn who(&self, asked: &Asked) -> String {
+        let Some(connection) = self.open.get(&asked.connection) else {
             return "asked for by a client that is gone".to_owned();
         };
         let (client, peer) = (connection.client_id.as_str(), connection.facts.peer);
-        match client.strip_prefix(FORWARDED) {
-            Some(client) => format!("asked for by {client} through another broker"),
+        match &asked.envelope {
+            Some(envelope) => {
+                let client = shown_name(&envelope.client_id);
+                format!("asked for by {client} through another broker")
+            }
             None if connection.facts.own => "asked for in klar".to_owned(),
             None if client.is_empty() => format!("asked for by {peer}"),
             None => format!("asked for by {client} ({peer})"),
@@ -246,8 +247,7 @@ impl Connection {
     }
 
     fn is_from_broker(&self) -> bool {
-        let named = self.client_id.starts_with(FORWARDED) || is_broker_name(&self.client_id);
-        named && self.software.is_empty()
+        is_broker_name(&self.client_id) && self.software.is_empty()
     }
 
     /// A client's, neither klar's own nor another broker's.

@@ -4,16 +4,19 @@
 //! in an unknown version is answered in version 0 (KIP-511). A body that does not decode closes, too.
 
 use std::cell::Cell;
+use std::net::IpAddr;
 
 use bytes::Bytes;
 use klar_base::ids::{ConnectionId, Time};
-use klar_wire::request::decode_header;
+use klar_wire::messages::envelope::EnvelopeResponse;
+use klar_wire::request::{RequestHeader, decode_header};
 use klar_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, Reader, Writer, response};
 
 use super::Broker;
-use super::api::{ANSWERED, api_versions};
+use super::api::{api_versions, row_of};
 use super::coordinators::groups::PATIENCE_MS;
 use super::itself;
+use super::principal::KafkaPrincipal;
 
 /// Topics, partitions, resources or keys one request may name. Answers are many times larger than what asks
 /// for them, so this bounds what a request can make us allocate.
@@ -39,14 +42,62 @@ pub(super) fn check_lists(lengths: impl IntoIterator<Item = usize>) -> Result<()
     check_entries(entries)
 }
 
+/// The only version of Envelope.
+pub(super) const ENVELOPE_VERSION: i16 = 0;
+
+/// Which broker answers an API: a column of the API table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ApiRoute {
+    /// The broker that receives the request.
+    AnyBroker,
+    /// Any broker, once it has caught up with the metadata after its start.
+    CaughtUpBroker,
+    /// Like `CaughtUpBroker`, and the request may also wait for a coordinator to exist.
+    CoordinatorLookup,
+    /// A group or transaction coordinator. The request may wait while one is elected or loads its state.
+    Coordinator,
+    /// The controller, to which other brokers forward the request. The response waits for the metadata log's commit.
+    Controller,
+    /// Like `Controller`, but the response describes the quorum itself and waits for no commit.
+    QuorumLeader,
+    /// Only brokers send the request, so ApiVersions does not advertise it.
+    PeersOnly,
+}
+
+impl ApiRoute {
+    /// Whether a broker that is not the controller forwards the request.
+    pub fn is_forwarded(self) -> bool {
+        matches!(self, ApiRoute::Controller | ApiRoute::QuorumLeader)
+    }
+}
+
+/// What the controller remembers of the Envelope in which a request arrived.
+#[derive(Debug, Clone)]
+pub(super) struct EnvelopeContext {
+    /// The correlation id of the Envelope itself, which the forwarding broker chose.
+    correlation_id: i32,
+    /// The client id of the request inside.
+    pub client_id: String,
+}
+
 /// One request on its way to an answer.
 #[derive(Debug, Clone)]
 pub(super) struct Asked {
     pub now: Time,
     pub connection: ConnectionId,
+    /// The listener that received the request, as an index into `BrokerConfig::listeners`.
+    pub listener: usize,
+    /// The client's principal, also if another broker forwarded the request.
+    pub principal: KafkaPrincipal,
+    /// The client's address, also if another broker forwarded the request.
+    pub client_address: IpAddr,
+    /// Set if another broker forwarded the request: `connection` is then that broker's.
+    pub envelope: Option<Box<EnvelopeContext>>,
     pub api: ApiKey,
+    pub route: ApiRoute,
     pub version: i16,
     pub correlation_id: i32,
+
     /// Deadline for waiting for its group's coordinator, or for this broker to join the cluster; `None` means answer now.
     pub patience: Cell<Option<Time>>,
     failed: Cell<bool>,
@@ -92,6 +143,53 @@ pub(super) enum NoAnswer {
 pub(super) type Answered = Result<Answer, NoAnswer>;
 
 impl Asked {
+    /// The context of a request that has just arrived on a connection.
+    pub fn new(
+        now: Time,
+        connection: ConnectionId,
+        (listener, client_address): (usize, IpAddr),
+        header: &RequestHeader,
+        route: ApiRoute,
+    ) -> Asked {
+        Asked {
+            now,
+            connection,
+            listener,
+            principal: KafkaPrincipal::Anonymous,
+            client_address,
+            envelope: None,
+            api: header.api_key,
+            route,
+            version: header.api_version,
+            correlation_id: header.correlation_id,
+            patience: Cell::new(Some(now.plus_ms(PATIENCE_MS))),
+            failed: Cell::new(false),
+            error: Cell::new(ErrorCode::None),
+            body: None,
+        }
+    }
+
+    /// The context of the request inside this Envelope.
+    pub fn enveloped(
+        &self,
+        header: RequestHeader,
+        route: ApiRoute,
+        principal: KafkaPrincipal,
+        client_address: IpAddr,
+    ) -> Asked {
+        let origin = (self.listener, client_address);
+        let inner = Asked::new(self.now, self.connection, origin, &header, route);
+        let envelope = EnvelopeContext {
+            correlation_id: self.correlation_id,
+            client_id: header.client_id.unwrap_or_default(),
+        };
+        Asked {
+            principal,
+            envelope: Some(Box::new(envelope)),
+            ..inner
+        }
+    }
+
     /// An error's number on the wire, remembered for the counters.
     pub fn code(&self, error: ErrorCode) -> i16 {
         if error != ErrorCode::None {
@@ -106,7 +204,7 @@ impl Asked {
         self.failed.set(true);
     }
 
-    /// Frames a response body.
+    /// Frames a response body. The response to a forwarded request goes into an Envelope response.
     pub fn reply(
         &self,
         body: impl FnOnce(&mut Writer) -> Result<(), EncodeError>,
@@ -114,6 +212,20 @@ impl Asked {
         let mut writer = Writer::new();
         response::encode_header(&mut writer, self.api, self.version, self.correlation_id);
         body(&mut writer)?;
+        if let Some(envelope) = &self.envelope {
+            let outer = EnvelopeResponse {
+                response_data: Some(std::mem::take(&mut writer).finish_value()),
+                error_code: ErrorCode::None.code(),
+            };
+            let correlation_id = envelope.correlation_id;
+            response::encode_header(
+                &mut writer,
+                ApiKey::Envelope,
+                ENVELOPE_VERSION,
+                correlation_id,
+            );
+            outer.encode(&mut writer, ENVELOPE_VERSION)?;
+        }
         Ok(writer.finish_frame())
     }
 
@@ -142,9 +254,13 @@ impl Asked {
 
 impl Broker {
     pub(super) fn dispatch(&mut self, now: Time, id: ConnectionId, frame: Bytes) {
+        let key = frame.first_chunk::<2>().map(|key| i16::from_be_bytes(*key));
+        let route = key
+            .and_then(row_of)
+            .map_or(ApiRoute::AnyBroker, |row| row.route);
         // The frame is kept only if the request may be passed on or answered later: records are changed in place where
         // nobody else holds the frame.
-        let kept = self.control.may_wait(&frame).then(|| frame.clone());
+        let kept = self.control.may_wait(route).then(|| frame.clone());
         let mut reader = Reader::new(frame);
         let header = match decode_header(&mut reader) {
             Ok(header) => header,
@@ -152,21 +268,17 @@ impl Broker {
         };
         // What this broker asks itself comes over no connection.
         self.totals.requests += u64::from(itself::lane_of(id).is_none());
+        let config = &self.node.config;
+        let mut local = config.between_brokers().address;
+        let mut peer = local;
         if let Some(connection) = self.connections.get_mut(id) {
             let (api, version) = (header.api_key, header.api_version);
             connection.on_request(now, api, version, header.client_id.as_deref());
+            (local, peer) = (connection.facts.local, connection.facts.peer);
         }
-        let asked = Asked {
-            now,
-            connection: id,
-            api: header.api_key,
-            version: header.api_version,
-            correlation_id: header.correlation_id,
-            patience: Cell::new(Some(now.plus_ms(PATIENCE_MS))),
-            failed: Cell::new(false),
-            error: Cell::new(ErrorCode::None),
-            body: kept.map(|frame| frame.slice(reader.position()..)),
-        };
+        let origin = (config.listener_on(local.port()), peer.ip().to_canonical());
+        let mut asked = Asked::new(now, id, origin, &header, route);
+        asked.body = kept.map(|frame| frame.slice(reader.position()..));
         let answered = if header.version_known() {
             let forwarded = self.forward(&asked, &header);
             let answered = forwarded.unwrap_or_else(|| self.answer(&asked, &mut reader));
@@ -184,7 +296,7 @@ impl Broker {
         if self.control.should_wait_to_join(asked) {
             return Ok(Answer::Later);
         }
-        match ANSWERED.iter().find(|row| row.api == asked.api) {
+        match row_of(asked.api as i16) {
             Some(row) => (row.answer)(self, asked, reader),
             None => {
                 let why = format!("{} is not answered", asked.api.name());
@@ -222,7 +334,8 @@ impl Broker {
                 connection.on_error(asked.api, asked.version, asked.error.get());
             }
         }
-        let committed = std::mem::take(&mut self.committed) || self.control.judged_ahead(asked.api);
+        let committed =
+            std::mem::take(&mut self.committed) || self.control.judged_ahead(asked.route);
         match answered {
             Ok(Answer::Spread {
                 parts,

@@ -30,6 +30,7 @@ mod open;
 mod parked;
 mod peers;
 mod picture;
+mod principal;
 mod replicas;
 mod ticks;
 

@@ -17,7 +17,7 @@ use rand::rngs::SmallRng;
 use super::BrokerConfig;
 use super::effect::Effect;
 use super::itself::{Itself, lane_of};
-use super::peers::{Forward, Peers, Purpose};
+use super::peers::{Peers, Purpose};
 
 /// What rooms share. See the module.
 pub(super) struct Node {
@@ -133,24 +133,5 @@ impl Node {
         } else {
             self.effects.push(Effect::Send { to, lane, frame })
         }
-    }
-
-    /// Passes a request on unchanged, except for its header.
-    pub fn ask_as_it_came(&mut self, now: Time, to: BrokerId, forward: Forward) {
-        let (header, body) = (forward.header.clone(), forward.body.clone());
-        let purpose = Purpose::Forward(Box::new(forward));
-        let (lane, version) = (purpose.lane(), header.api_version);
-        let header = RequestHeader {
-            correlation_id: self.peers.put(now, to, version, purpose),
-            ..header
-        };
-        let mut writer = Writer::new();
-        let written = header.encode(&mut writer);
-        written.expect("it was read from such a header");
-        let mut head = writer.finish_frame().concat();
-        let length = u32::try_from(head.len() - 4 + body.len()).expect("it came in one frame");
-        head[..4].copy_from_slice(&length.to_be_bytes());
-        let frame = vec![Bytes::from(head), body];
-        self.effects.push(Effect::Send { to, lane, frame });
     }
 }

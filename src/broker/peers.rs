@@ -11,7 +11,7 @@ use klar_base::ids::{BrokerId, ConnectionId, Time};
 use klar_replica::Attempt;
 use klar_state::quorum::QuorumLane;
 use klar_state::txn::Marker;
-use klar_wire::request::RequestHeader;
+use klar_wire::messages::envelope::EnvelopeRequest;
 use klar_wire::{ApiKey, Reader, response};
 
 use super::Broker;
@@ -59,8 +59,11 @@ pub(super) enum Purpose {
 /// A request that waits for its turn to be passed on.
 #[derive(Debug)]
 pub(super) struct Forward {
-    pub header: RequestHeader,
-    pub body: Bytes,
+    /// The API and version of the request inside the envelope.
+    pub api: ApiKey,
+    pub version: i16,
+    pub envelope: EnvelopeRequest,
+
     /// Who sent it; `None` if this broker itself asks for a topic.
     pub origin: Option<Box<Asked>>,
     /// It was passed on before, and goes to the next controller no earlier than this.
@@ -101,7 +104,7 @@ impl Purpose {
             Purpose::Markers(_) => ApiKey::WriteTxnMarkers,
             Purpose::DescribeProducers => ApiKey::DescribeProducers,
             Purpose::Join(_) => ApiKey::AddPartitionsToTxn,
-            Purpose::Forward(forward) => forward.header.api_key,
+            Purpose::Forward(_) => ApiKey::Envelope,
         }
     }
 
@@ -170,12 +173,18 @@ impl Peers {
 
     /// Every request on its way.
     pub fn in_flight(&self) -> impl Iterator<Item = OnItsWay> {
-        self.in_flight.iter().map(|((to, lane), one)| OnItsWay {
-            to: *to,
-            api: one.purpose.api(),
-            version: one.version,
-            since: one.since,
-            is_replication: *lane == PeerLane::Replica,
+        self.in_flight.iter().map(|((to, lane), one)| {
+            let (api, version) = match &one.purpose {
+                Purpose::Forward(forward) => (forward.api, forward.version),
+                purpose => (purpose.api(), one.version),
+            };
+            OnItsWay {
+                to: *to,
+                api,
+                version,
+                since: one.since,
+                is_replication: *lane == PeerLane::Replica,
+            }
         })
     }
 
@@ -246,7 +255,7 @@ impl Broker {
         frame: Bytes,
     ) {
         if let Some(told) = self.node.peers.answered(from, lane, &frame) {
-            self.take_answer(now, from, told, frame);
+            self.take_answer(now, from, told);
             self.changed += 1;
         }
     }
@@ -287,7 +296,7 @@ impl Broker {
         }
     }
 
-    fn take_answer(&mut self, now: Time, from: BrokerId, told: Told, frame: Bytes) {
+    fn take_answer(&mut self, now: Time, from: BrokerId, told: Told) {
         match told.purpose {
             Purpose::Vote
             | Purpose::Begin
@@ -314,7 +323,9 @@ impl Broker {
             Purpose::Join(connections) => {
                 self.on_join_answer(now, &connections, told.version, told.body);
             }
-            Purpose::Forward(forward) => self.on_forward_answer(forward.origin, &frame),
+            Purpose::Forward(forward) => {
+                self.on_forward_answer(now, *forward, told.version, told.body)
+            }
         }
     }
 

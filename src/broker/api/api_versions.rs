@@ -12,7 +12,7 @@ use klar_wire::{ErrorCode, Reader};
 
 use super::super::Broker;
 use super::super::dispatch::{Answer, Answered, Asked};
-use super::ANSWERED;
+use super::answered_apis;
 
 /// First version that names the client's library.
 const NAMES_SOFTWARE: i16 = 3;
@@ -58,10 +58,7 @@ pub(crate) fn answer_unknown_version(broker: &mut Broker, asked: &Asked) -> Answ
 }
 
 fn body(broker: &Broker, version: i16) -> ApiVersionsResponse {
-    let answered = |api: &Api| {
-        let answered = ANSWERED.iter().any(|row| row.api == api.key);
-        api.on_broker && answered
-    };
+    let answered = |api: &Api| answered_apis().any(|key| key == api.key);
     let epoch = broker.control.metadata_log.log().log_end().0;
     apis::api_versions(version, answered, epoch)
 }

@@ -161,7 +161,7 @@ impl Broker {
         if validate_only {
             return Ok(());
         }
-        let cause = self.connections.who(asked.connection);
+        let cause = self.connections.who(asked);
         self.commit(asked.now, &records, &cause)
     }
 }

@@ -137,7 +137,7 @@ impl Broker {
                     if validate_only {
                         Ok(())
                     } else {
-                        let cause = self.connections.who(asked.connection);
+                        let cause = self.connections.who(asked);
                         self.commit(asked.now, &records, &cause)
                     }
                 })

@@ -77,7 +77,7 @@ impl Broker {
         };
         let records = add_partitions(self.control.facts(&self.node), &more)?;
         if !validate_only {
-            let cause = self.connections.who(asked.connection);
+            let cause = self.connections.who(asked);
             self.commit(asked.now, &records, &cause)?;
         }
         Ok(())

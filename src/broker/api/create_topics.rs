@@ -128,7 +128,7 @@ impl Broker {
         let more = factors.count();
         let num_partitions = i32::try_from(more + 1).unwrap_or(i32::MAX);
         if !validate_only {
-            let cause = self.connections.who(asked.connection);
+            let cause = self.connections.who(asked);
             self.commit(asked.now, &records, &cause)?;
         }
         Ok(CreatableTopicResult {

@@ -180,7 +180,7 @@ impl Broker {
                 partition: PartitionIndex(index),
                 log_start: start,
                 bytes: freed,
-                cause: format!("DeleteRecords {}", self.connections.who(asked.connection)),
+                cause: format!("DeleteRecords {}", self.connections.who(asked)),
             });
         }
         self.deleted_everywhere(key, target)

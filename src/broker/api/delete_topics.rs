@@ -152,7 +152,7 @@ impl Broker {
         };
         let done = found.map_err(NotDone::from).and_then(|(id, _)| {
             let records = delete_topic(self.control.facts(&self.node), id)?;
-            let cause = self.connections.who(asked.connection);
+            let cause = self.connections.who(asked);
             self.commit(asked.now, &records, &cause)
         });
         let (error, why) = match done {

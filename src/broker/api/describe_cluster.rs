@@ -34,7 +34,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
             .control
             .controller_for_clients(&broker.node)
             .map_or(-1, |id| id.0);
-        let brokers = broker.brokers_for(asked.connection).into_iter();
+        let brokers = broker.brokers_for(asked).into_iter();
         response.brokers = brokers
             .filter(|broker| request.include_fenced_brokers || !broker.fenced)
             .map(|broker| DescribeClusterBroker {

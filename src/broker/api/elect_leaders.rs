@@ -105,7 +105,7 @@ impl Broker {
                 PartitionIndex(*index),
                 kind,
             );
-            let cause = self.connections.who(asked.connection);
+            let cause = self.connections.who(asked);
             let done = decided
                 .map_err(NotDone::from)
                 .and_then(|records| self.commit(asked.now, &records, &cause));

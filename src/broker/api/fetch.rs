@@ -415,7 +415,7 @@ impl Broker {
         let leaders = parts.iter().filter_map(|part| Some(part.leader?.0));
         let leaders: BTreeSet<BrokerId> = leaders.collect();
         if !leaders.is_empty() && asked.version >= SAYS_LEADER {
-            let brokers = self.brokers_for(asked.connection).into_iter();
+            let brokers = self.brokers_for(asked).into_iter();
             let live = brokers.filter(|broker| !broker.fenced && leaders.contains(&broker.id));
             response.node_endpoints = live.map(node_endpoint).collect();
         }

@@ -75,7 +75,7 @@ impl Broker {
         };
         self.make_internal_topic(asked, &topic);
         let leader = self.coordinator_of(topic.name, &key);
-        let mut brokers = self.brokers_for(asked.connection).into_iter();
+        let mut brokers = self.brokers_for(asked).into_iter();
         let reached = brokers.find(|broker| Some(broker.id) == leader && !broker.fenced);
         match reached {
             Some(reached) => Some(Coordinator {

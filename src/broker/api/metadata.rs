@@ -13,7 +13,7 @@
 
 use std::collections::BTreeSet;
 
-use klar_base::ids::{BrokerId, ConnectionId, TopicId};
+use klar_base::ids::{BrokerId, TopicId};
 use klar_inspect::EventKind;
 use klar_state::metadata::decide::{
     NewTopic, Refusal, check_topic_name, create_topic, is_internal,
@@ -58,7 +58,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     if by_id && asked.version < BY_ID || nameless && !by_id {
         return refuse(asked, request);
     }
-    let brokers = broker.brokers_for(asked.connection);
+    let brokers = broker.brokers_for(asked);
     broker.note_told(asked, &brokers);
     let brokers = brokers.into_iter();
     let mut response = MetadataResponse {
@@ -129,11 +129,11 @@ fn refuse(asked: &Asked, request: MetadataRequest) -> Answered {
 impl Broker {
     /// The registered brokers, with where this client reaches them through the listener that it used. All run in one
     /// machine, so without another address the others are where the client found this one, at their own ports.
-    pub(crate) fn brokers_for(&self, connection: ConnectionId) -> Vec<Reached> {
+    pub(crate) fn brokers_for(&self, asked: &Asked) -> Vec<Reached> {
         let config = &self.node.config;
-        let asker = self.connections.get(connection);
+        let asker = self.connections.get(asked.connection);
         let local = asker.map_or(config.between_brokers().address, |asker| asker.facts.local);
-        let listener = config.listener_on(local.port());
+        let listener = &config.listeners[asked.listener];
         // klar's own clients run beside the brokers, where an advertised name may lead nowhere.
         let is_beside_us = asker.is_some_and(|asker| asker.is_beside_us());
         let advertised = listener.advertised.as_ref().filter(|_| !is_beside_us);
@@ -283,7 +283,7 @@ impl Broker {
             Refusal::TopicExists(_) => ErrorCode::LeaderNotAvailable,
             other => super::refusal_code(&other),
         })?;
-        let who = self.connections.who(asked.connection);
+        let who = self.connections.who(asked);
         let cause = format!("auto.create.topics.enable, metadata {who}");
         self.commit(asked.now, &records, &cause)
             .map_err(|not_done| code_of(&not_done).0)?;

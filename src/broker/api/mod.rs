@@ -29,6 +29,7 @@ mod describe_topic_partitions;
 mod describe_transactions;
 mod elect_leaders;
 mod end_txn;
+mod envelope;
 pub(super) mod fetch;
 mod fetch_bytes;
 mod fetch_log;
@@ -66,123 +67,108 @@ use std::collections::{BTreeMap, BTreeSet};
 use klar_base::ids::LeaderEpoch;
 use klar_state::metadata::decide::Refusal;
 use klar_storage::{AppendError, ReadError};
-use klar_wire::apis::api;
+
 use klar_wire::{ApiKey, ErrorCode, Reader};
 
 use super::Broker;
 use super::control::controller::NotDone;
-use super::dispatch::{Answered, Asked};
+use super::dispatch::{Answered, ApiRoute, Asked};
 use super::replicas::partition::Partition;
 
 /// One API this broker answers, in all versions the wire has of it.
 pub(super) struct Row {
     pub api: ApiKey,
-    pub answer: fn(&mut Broker, &Asked, &mut Reader) -> Answered,
+    pub answer: RequestHandler,
+    pub route: ApiRoute,
 }
 
-const fn row(api: ApiKey, answer: fn(&mut Broker, &Asked, &mut Reader) -> Answered) -> Row {
-    Row { api, answer }
+/// Decodes a request's body and handles it.
+type RequestHandler = fn(&mut Broker, &Asked, &mut Reader) -> Answered;
+
+const fn row(api: ApiKey, answer: RequestHandler, route: ApiRoute) -> Row {
+    Row { api, answer, route }
 }
 
 /// Every API this broker answers, the most frequent first.
+#[rustfmt::skip]
 pub(super) const ANSWERED: &[Row] = &[
-    row(ApiKey::Produce, produce::answer),
-    row(ApiKey::Fetch, fetch::answer),
-    row(ApiKey::ListOffsets, list_offsets::answer),
-    row(ApiKey::Metadata, metadata::answer),
-    row(ApiKey::ApiVersions, api_versions::answer),
-    row(ApiKey::InitProducerId, init_producer_id::answer),
-    row(
-        ApiKey::OffsetForLeaderEpoch,
-        offset_for_leader_epoch::answer,
-    ),
-    row(ApiKey::EndTxn, end_txn::answer),
-    row(ApiKey::AddPartitionsToTxn, add_partitions_to_txn::answer),
-    row(ApiKey::AddOffsetsToTxn, add_offsets_to_txn::answer),
-    row(ApiKey::FindCoordinator, find_coordinator::answer),
-    row(ApiKey::Heartbeat, heartbeat::answer),
-    row(
-        ApiKey::ConsumerGroupHeartbeat,
-        consumer_group_heartbeat::answer,
-    ),
-    row(ApiKey::OffsetCommit, offset_commit::answer),
-    row(ApiKey::TxnOffsetCommit, txn_offset_commit::answer),
-    row(ApiKey::OffsetFetch, offset_fetch::answer),
-    row(ApiKey::JoinGroup, join_group::answer),
-    row(ApiKey::SyncGroup, sync_group::answer),
-    row(ApiKey::LeaveGroup, leave_group::answer),
-    row(ApiKey::DescribeGroups, describe_groups::answer),
-    row(
-        ApiKey::ConsumerGroupDescribe,
-        consumer_group_describe::answer,
-    ),
-    row(ApiKey::ListGroups, list_groups::answer),
-    row(ApiKey::DeleteGroups, delete_groups::answer),
-    row(ApiKey::OffsetDelete, offset_delete::answer),
-    row(ApiKey::DescribeTransactions, describe_transactions::answer),
-    row(ApiKey::ListTransactions, list_transactions::answer),
-    row(ApiKey::CreateTopics, create_topics::answer),
-    row(ApiKey::DeleteTopics, delete_topics::answer),
-    row(ApiKey::CreatePartitions, create_partitions::answer),
-    row(ApiKey::DeleteRecords, delete_records::answer),
-    row(ApiKey::DescribeConfigs, describe_configs::answer),
-    row(ApiKey::AlterConfigs, configs::answer_alter),
-    row(ApiKey::IncrementalAlterConfigs, configs::answer_incremental),
-    row(ApiKey::ListConfigResources, list_config_resources::answer),
-    row(ApiKey::AlterReplicaLogDirs, alter_replica_log_dirs::answer),
-    row(ApiKey::DescribeAcls, acls::answer_describe),
-    row(ApiKey::CreateAcls, acls::answer_create),
-    row(ApiKey::DeleteAcls, acls::answer_delete),
-    row(ApiKey::DescribeClientQuotas, client_quotas::answer_describe),
-    row(ApiKey::AlterClientQuotas, client_quotas::answer_alter),
-    row(
-        ApiKey::DescribeUserScramCredentials,
-        scram_credentials::answer_describe,
-    ),
-    row(
-        ApiKey::AlterUserScramCredentials,
-        scram_credentials::answer_alter,
-    ),
-    row(ApiKey::DescribeCluster, describe_cluster::answer),
-    row(
-        ApiKey::DescribeTopicPartitions,
-        describe_topic_partitions::answer,
-    ),
-    row(ApiKey::DescribeQuorum, describe_quorum::answer),
-    row(ApiKey::DescribeLogDirs, describe_log_dirs::answer),
-    row(ApiKey::DescribeProducers, describe_producers::answer),
+    row(ApiKey::Produce, produce::answer, ApiRoute::AnyBroker),
+    row(ApiKey::Fetch, fetch::answer, ApiRoute::AnyBroker),
+    row(ApiKey::ListOffsets, list_offsets::answer, ApiRoute::AnyBroker),
+    row(ApiKey::Metadata, metadata::answer, ApiRoute::CaughtUpBroker),
+    row(ApiKey::ApiVersions, api_versions::answer, ApiRoute::AnyBroker),
+    row(ApiKey::InitProducerId, init_producer_id::answer, ApiRoute::Coordinator),
+    row(ApiKey::OffsetForLeaderEpoch, offset_for_leader_epoch::answer, ApiRoute::AnyBroker),
+    row(ApiKey::EndTxn, end_txn::answer, ApiRoute::Coordinator),
+    row(ApiKey::AddPartitionsToTxn, add_partitions_to_txn::answer, ApiRoute::Coordinator),
+    row(ApiKey::AddOffsetsToTxn, add_offsets_to_txn::answer, ApiRoute::Coordinator),
+    row(ApiKey::FindCoordinator, find_coordinator::answer, ApiRoute::CoordinatorLookup),
+    row(ApiKey::Heartbeat, heartbeat::answer, ApiRoute::Coordinator),
+    row(ApiKey::ConsumerGroupHeartbeat, consumer_group_heartbeat::answer, ApiRoute::Coordinator),
+    row(ApiKey::OffsetCommit, offset_commit::answer, ApiRoute::Coordinator),
+    row(ApiKey::TxnOffsetCommit, txn_offset_commit::answer, ApiRoute::Coordinator),
+    row(ApiKey::OffsetFetch, offset_fetch::answer, ApiRoute::Coordinator),
+    row(ApiKey::JoinGroup, join_group::answer, ApiRoute::Coordinator),
+    row(ApiKey::SyncGroup, sync_group::answer, ApiRoute::Coordinator),
+    row(ApiKey::LeaveGroup, leave_group::answer, ApiRoute::Coordinator),
+    row(ApiKey::DescribeGroups, describe_groups::answer, ApiRoute::Coordinator),
+    row(ApiKey::ConsumerGroupDescribe, consumer_group_describe::answer, ApiRoute::Coordinator),
+    row(ApiKey::ListGroups, list_groups::answer, ApiRoute::Coordinator),
+    row(ApiKey::DeleteGroups, delete_groups::answer, ApiRoute::Coordinator),
+    row(ApiKey::OffsetDelete, offset_delete::answer, ApiRoute::Coordinator),
+    row(ApiKey::DescribeTransactions, describe_transactions::answer, ApiRoute::Coordinator),
+    row(ApiKey::ListTransactions, list_transactions::answer, ApiRoute::Coordinator),
+    row(ApiKey::CreateTopics, create_topics::answer, ApiRoute::Controller),
+    row(ApiKey::DeleteTopics, delete_topics::answer, ApiRoute::Controller),
+    row(ApiKey::CreatePartitions, create_partitions::answer, ApiRoute::Controller),
+    row(ApiKey::DeleteRecords, delete_records::answer, ApiRoute::AnyBroker),
+    row(ApiKey::DescribeConfigs, describe_configs::answer, ApiRoute::AnyBroker),
+    row(ApiKey::AlterConfigs, configs::answer_alter, ApiRoute::Controller),
+    row(ApiKey::IncrementalAlterConfigs, configs::answer_incremental, ApiRoute::Controller),
+    row(ApiKey::ListConfigResources, list_config_resources::answer, ApiRoute::AnyBroker),
+    row(ApiKey::AlterReplicaLogDirs, alter_replica_log_dirs::answer, ApiRoute::AnyBroker),
+    row(ApiKey::DescribeAcls, acls::answer_describe, ApiRoute::AnyBroker),
+    row(ApiKey::CreateAcls, acls::answer_create, ApiRoute::AnyBroker),
+    row(ApiKey::DeleteAcls, acls::answer_delete, ApiRoute::AnyBroker),
+    row(ApiKey::DescribeClientQuotas, client_quotas::answer_describe, ApiRoute::AnyBroker),
+    row(ApiKey::AlterClientQuotas, client_quotas::answer_alter, ApiRoute::Controller),
+    row(ApiKey::DescribeUserScramCredentials, scram_credentials::answer_describe, ApiRoute::AnyBroker),
+    row(ApiKey::AlterUserScramCredentials, scram_credentials::answer_alter, ApiRoute::Controller),
+    row(ApiKey::DescribeCluster, describe_cluster::answer, ApiRoute::AnyBroker),
+    row(ApiKey::DescribeTopicPartitions, describe_topic_partitions::answer, ApiRoute::CaughtUpBroker),
+    row(ApiKey::DescribeQuorum, describe_quorum::answer, ApiRoute::QuorumLeader),
+    row(ApiKey::DescribeLogDirs, describe_log_dirs::answer, ApiRoute::AnyBroker),
+    row(ApiKey::DescribeProducers, describe_producers::answer, ApiRoute::AnyBroker),
     // Coordinators ask it, and operators who end a hanging transaction.
-    row(ApiKey::WriteTxnMarkers, write_txn_markers::answer),
-    row(ApiKey::ElectLeaders, elect_leaders::answer),
-    row(
-        ApiKey::AlterPartitionReassignments,
-        reassignments::answer_alter,
-    ),
-    row(
-        ApiKey::ListPartitionReassignments,
-        reassignments::answer_list,
-    ),
-    row(ApiKey::UnregisterBroker, unregister_broker::answer),
-    row(ApiKey::UpdateFeatures, update_features::answer),
-    // What brokers ask each other. ApiVersions does not list it, because clients never ask it.
-    row(ApiKey::Vote, quorum::answer_vote),
-    row(ApiKey::BeginQuorumEpoch, quorum::answer_begin),
-    row(ApiKey::EndQuorumEpoch, quorum::answer_end),
-    row(ApiKey::FetchSnapshot, quorum::answer_fetch_snapshot),
-    row(ApiKey::AlterPartition, alter_partition::answer),
-    row(
-        ApiKey::AssignReplicasToDirs,
-        assign_replicas_to_dirs::answer,
-    ),
-    row(ApiKey::BrokerRegistration, brokers::answer_registration),
-    row(ApiKey::BrokerHeartbeat, brokers::answer_heartbeat),
-    row(ApiKey::AllocateProducerIds, brokers::answer_producer_ids),
+    row(ApiKey::WriteTxnMarkers, write_txn_markers::answer, ApiRoute::AnyBroker),
+    row(ApiKey::ElectLeaders, elect_leaders::answer, ApiRoute::Controller),
+    row(ApiKey::AlterPartitionReassignments, reassignments::answer_alter, ApiRoute::Controller),
+    row(ApiKey::ListPartitionReassignments, reassignments::answer_list, ApiRoute::Controller),
+    row(ApiKey::UnregisterBroker, unregister_broker::answer, ApiRoute::Controller),
+    row(ApiKey::UpdateFeatures, update_features::answer, ApiRoute::AnyBroker),
+    row(ApiKey::Vote, quorum::answer_vote, ApiRoute::PeersOnly),
+    row(ApiKey::BeginQuorumEpoch, quorum::answer_begin, ApiRoute::PeersOnly),
+    row(ApiKey::EndQuorumEpoch, quorum::answer_end, ApiRoute::PeersOnly),
+    row(ApiKey::FetchSnapshot, quorum::answer_fetch_snapshot, ApiRoute::PeersOnly),
+    row(ApiKey::AlterPartition, alter_partition::answer, ApiRoute::PeersOnly),
+    row(ApiKey::AssignReplicasToDirs, assign_replicas_to_dirs::answer, ApiRoute::PeersOnly),
+    row(ApiKey::BrokerRegistration, brokers::answer_registration, ApiRoute::PeersOnly),
+    row(ApiKey::BrokerHeartbeat, brokers::answer_heartbeat, ApiRoute::PeersOnly),
+    row(ApiKey::AllocateProducerIds, brokers::answer_producer_ids, ApiRoute::PeersOnly),
+    row(ApiKey::Envelope, envelope::answer, ApiRoute::PeersOnly),
 ];
+
+/// The row of the API with this key, if this broker answers it.
+pub(super) fn row_of(key: i16) -> Option<&'static Row> {
+    ANSWERED.iter().find(|row| row.api as i16 == key)
+}
 
 /// The APIs a broker answers clients, for the compatibility page.
 pub fn answered_apis() -> impl Iterator<Item = ApiKey> {
-    let keys = ANSWERED.iter().map(|row| row.api);
-    keys.filter(|key| api(*key).on_broker)
+    let advertised = ANSWERED
+        .iter()
+        .filter(|row| row.route != ApiRoute::PeersOnly);
+    advertised.map(|row| row.api)
 }
 
 /// Said of a change that was made but that not every live broker knows in time.
@@ -329,5 +315,30 @@ fn check_epoch(partition: &Partition, believed: i32) -> Result<(), ErrorCode> {
         epoch if epoch < partition.leader_epoch => Err(ErrorCode::FencedLeaderEpoch),
         epoch if epoch > partition.leader_epoch => Err(ErrorCode::UnknownLeaderEpoch),
         _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use klar_wire::apis::api;
+
+    use super::*;
+
+    #[test]
+    fn routes_agree_with_the_listeners_of_apache_kafka() {
+        for row in ANSWERED {
+            let api = api(row.api);
+            assert_eq!(
+                row.route == ApiRoute::PeersOnly,
+                !api.on_broker,
+                "{}",
+                api.name
+            );
+            assert!(
+                api.on_controller || !row.route.is_forwarded(),
+                "{}",
+                api.name
+            );
+        }
     }
 }

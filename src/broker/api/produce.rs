@@ -441,7 +441,7 @@ impl Broker {
             }
         }
         if !leaders.is_empty() {
-            let brokers = self.brokers_for(asked.connection).into_iter();
+            let brokers = self.brokers_for(asked).into_iter();
             let brokers = brokers.filter(|one| !one.fenced && leaders.contains(&one.id));
             response.node_endpoints = brokers
                 .map(|broker| NodeEndpoint {

@@ -124,7 +124,7 @@ impl Broker {
         let index = PartitionIndex(partition.partition_index);
         let facts = self.control.facts(&self.node);
         let records = reassign(facts, topic, index, target.as_deref(), may_change_factor)?;
-        let cause = self.connections.who(asked.connection);
+        let cause = self.connections.who(asked);
         self.commit(asked.now, &records, &cause)
     }
 }

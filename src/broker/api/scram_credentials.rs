@@ -125,7 +125,7 @@ impl Broker {
         iterations: Option<i32>,
     ) -> Result<(), NotDone> {
         let record = alter_scram(self.control.facts(&self.node), user, mechanism, iterations)?;
-        let cause = self.connections.who(asked.connection);
+        let cause = self.connections.who(asked);
         self.commit(asked.now, &[record], &cause)
     }
 }

@@ -33,7 +33,7 @@ impl Broker {
             // Without it there is no cluster left to ask.
             return Ok(());
         }
-        let cause = self.connections.who(asked.connection);
+        let cause = self.connections.who(asked);
         self.commit(asked.now, &records, &cause)?;
         if let Some(controller) = self.control.controller_mut() {
             controller.sessions.on_unregistered(id);

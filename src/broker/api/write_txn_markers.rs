@@ -189,7 +189,7 @@ impl Broker {
     fn note_hanging(&mut self, asked: &Asked, marker: &Written) {
         let (producer, topic, index) = &marker.place;
         if let Some(first) = marker.ended {
-            let who = self.connections.who(asked.connection);
+            let who = self.connections.who(asked);
             self.node.note(EventKind::HangingAborted {
                 topic: topic.clone(),
                 partition: PartitionIndex(*index),

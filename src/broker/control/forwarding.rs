@@ -1,9 +1,11 @@
 //! Forwards clients' requests to the controller (KIP-590), and asks it for producer ids.
 //!
-//! A request goes to the controller unchanged but for its header, and the answer goes back under the client's
-//! correlation id. If the controller changes before it has answered, the request goes to the next one, as in Apache
+//! A request goes to the controller unchanged, in an Envelope with the client's principal and address, and the response
+//! inside goes back unchanged. If the controller changes before it has answered, the request goes to the next one, as in Apache
 //! Kafka: it may then be decided twice, and the client gets the second answer. Without any answer in time, the client's
 //! connection is closed.
+
+use std::net::IpAddr;
 
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, ConnectionId, Time};
@@ -14,13 +16,15 @@ use klar_wire::messages::allocate_producer_ids::{
 use klar_wire::messages::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
+use klar_wire::messages::envelope::{EnvelopeRequest, EnvelopeResponse};
 use klar_wire::request::RequestHeader;
-use klar_wire::{ApiKey, Writer};
+use klar_wire::{ApiKey, ErrorCode, Reader, Writer};
 
 use super::Control;
 use crate::Broker;
-use crate::connections::FORWARDED;
-use crate::dispatch::{Answer, Answered, Asked};
+use crate::principal::KafkaPrincipal;
+
+use crate::dispatch::{Answer, Answered, ApiRoute, Asked, ENVELOPE_VERSION};
 use crate::effect::PeerLane;
 use crate::node::Node;
 use crate::parked::Waiting;
@@ -39,100 +43,69 @@ const PRODUCER_ID_WAIT_MS: i64 = 5_000;
 /// Version in which this broker asks for a topic that a client only mentioned.
 const CREATE_VERSION: i16 = 7;
 
-/// What only the controller can answer.
-const FOR_CONTROLLER: &[ApiKey] = &[
-    ApiKey::CreateTopics,
-    ApiKey::DeleteTopics,
-    ApiKey::CreatePartitions,
-    ApiKey::AlterConfigs,
-    ApiKey::IncrementalAlterConfigs,
-    ApiKey::AlterClientQuotas,
-    ApiKey::AlterUserScramCredentials,
-    ApiKey::ElectLeaders,
-    ApiKey::AlterPartitionReassignments,
-    ApiKey::ListPartitionReassignments,
-    ApiKey::UnregisterBroker,
-    ApiKey::DescribeQuorum,
-];
-
-/// What only a coordinator can answer, or what waits for one to exist.
-const FOR_COORDINATOR: &[ApiKey] = &[
-    ApiKey::FindCoordinator,
-    ApiKey::JoinGroup,
-    ApiKey::SyncGroup,
-    ApiKey::Heartbeat,
-    ApiKey::LeaveGroup,
-    ApiKey::OffsetCommit,
-    ApiKey::TxnOffsetCommit,
-    ApiKey::OffsetFetch,
-    ApiKey::OffsetDelete,
-    ApiKey::DescribeGroups,
-    ApiKey::ListGroups,
-    ApiKey::DeleteGroups,
-    ApiKey::ConsumerGroupHeartbeat,
-    ApiKey::ConsumerGroupDescribe,
-    ApiKey::InitProducerId,
-    ApiKey::AddPartitionsToTxn,
-    ApiKey::AddOffsetsToTxn,
-    ApiKey::EndTxn,
-    ApiKey::DescribeTransactions,
-    ApiKey::ListTransactions,
-];
-
-/// What a broker that has just started answers once it has caught up with the metadata.
-const ABOUT_THE_CLUSTER: &[ApiKey] = &[
-    ApiKey::Metadata,
-    ApiKey::DescribeTopicPartitions,
-    ApiKey::FindCoordinator,
-];
-
 impl Control {
     /// Whether a request may be forwarded or answered later, so that its frame must be kept. The controller keeps those
     /// that only it can answer, too: it may not be the controller any more when the answer should leave.
-    pub(crate) fn may_wait(&self, frame: &Bytes) -> bool {
-        let key = frame.first_chunk::<2>().map(|key| i16::from_be_bytes(*key));
-        let Some(api) = key.and_then(ApiKey::from_code) else {
-            return false;
-        };
-        FOR_CONTROLLER.contains(&api) || self.joins_first(api) || FOR_COORDINATOR.contains(&api)
+    pub(crate) fn may_wait(&self, route: ApiRoute) -> bool {
+        match route {
+            ApiRoute::AnyBroker | ApiRoute::PeersOnly => false,
+            ApiRoute::CaughtUpBroker => self.joins_first(route),
+            ApiRoute::CoordinatorLookup
+            | ApiRoute::Coordinator
+            | ApiRoute::Controller
+            | ApiRoute::QuorumLeader => true,
+        }
     }
 
-    fn joins_first(&self, api: ApiKey) -> bool {
-        !self.has_joined() && ABOUT_THE_CLUSTER.contains(&api)
+    fn joins_first(&self, route: ApiRoute) -> bool {
+        !self.has_joined()
+            && matches!(
+                route,
+                ApiRoute::CaughtUpBroker | ApiRoute::CoordinatorLookup
+            )
     }
 
     /// Whether a question about the cluster should wait: a broker that has not caught up with the metadata since its
     /// start does not know all topics. Apache Kafka opens its listener only then. Here the wait has a limit, so that a
     /// cluster without a majority can be looked at.
     pub(crate) fn should_wait_to_join(&self, asked: &Asked) -> bool {
-        self.joins_first(asked.api) && asked.patience.get().is_some()
+        self.joins_first(asked.route) && asked.patience.get().is_some()
     }
 
     /// Whether this controller judged a request by what is written and perhaps not committed or not synced yet:
     /// also a refusal (the topic is there already) then waits, or it could speak of what never came to be.
-    pub(crate) fn judged_ahead(&self, api: ApiKey) -> bool {
-        let judges = FOR_CONTROLLER.contains(&api) && api != ApiKey::DescribeQuorum;
-        judges && self.is_controller()
+    pub(crate) fn judged_ahead(&self, route: ApiRoute) -> bool {
+        route == ApiRoute::Controller && self.is_controller()
     }
 
+    /// Queues a request for the controller. Returns `false` if the queue is full.
     fn queue_forward(
         &mut self,
         now: Time,
-        header: RequestHeader,
-        body: Bytes,
+        header: &RequestHeader,
+        envelope: EnvelopeRequest,
         origin: Option<Box<Asked>>,
     ) -> bool {
         if self.forwards.len() >= MAX_FORWARDS {
             return false;
         }
         self.forwards.push_back(Forward {
-            header,
-            body,
+            api: header.api_key,
+            version: header.api_version,
+            envelope,
             origin,
             again: None,
             until: now.plus_ms(WAIT_MS),
         });
         true
+    }
+
+    /// Queues a client's request, whose body was kept, for the controller. Returns `false` if the queue is full.
+    fn queue_client_request(&mut self, now: Time, asked: &Asked, header: &RequestHeader) -> bool {
+        asked.body.as_ref().is_some_and(|body| {
+            let envelope = envelope_of(header, body, &asked.principal, asked.client_address);
+            self.queue_forward(now, header, envelope, Some(Box::new(asked.clone())))
+        })
     }
 
     /// Asks the controller for a topic that a client mentioned and that may be made.
@@ -161,9 +134,16 @@ impl Control {
             api_key: ApiKey::CreateTopics,
             api_version: CREATE_VERSION,
             correlation_id: 0,
-            client_id: Some(format!("{FORWARDED}broker-{}", node.config.id)),
+            client_id: Some(format!("broker-{}", node.config.id)),
         };
-        self.queue_forward(now, header, writer.finish_value(), None);
+        let address = node.config.between_brokers().address.ip();
+        let envelope = envelope_of(
+            &header,
+            &writer.finish_value(),
+            &KafkaPrincipal::Anonymous,
+            address,
+        );
+        self.queue_forward(now, &header, envelope, None);
     }
 
     /// When the next request is to be passed on again, or has waited too long for its turn.
@@ -177,24 +157,35 @@ impl Control {
     }
 }
 
+/// Wraps a request together with the principal and the address of its client.
+fn envelope_of(
+    header: &RequestHeader,
+    body: &Bytes,
+    principal: &KafkaPrincipal,
+    address: IpAddr,
+) -> EnvelopeRequest {
+    let mut request = Writer::new();
+    let written = header.encode(&mut request);
+    written.expect("it was read from such a header");
+    request.piece(body);
+    let octets = match address {
+        IpAddr::V4(address) => address.octets().to_vec(),
+        IpAddr::V6(address) => address.octets().to_vec(),
+    };
+    EnvelopeRequest {
+        request_data: request.finish_value(),
+        request_principal: Some(principal.encode()),
+        client_host_address: octets.into(),
+    }
+}
+
 impl Broker {
     /// Passes a request on if another broker must answer it.
     pub(crate) fn forward(&mut self, asked: &Asked, header: &RequestHeader) -> Option<Answered> {
-        if self.control.is_controller() || !FOR_CONTROLLER.contains(&asked.api) {
+        if self.control.is_controller() || !asked.route.is_forwarded() {
             return None;
         }
-        let body = asked.body.clone()?;
-        let client_id = header.client_id.clone().unwrap_or_default();
-        if client_id.starts_with(FORWARDED) {
-            let why = "passed on to a broker that is not the controller any more";
-            return Some(Ok(Answer::Close(why.to_owned())));
-        }
-        let header = RequestHeader {
-            client_id: Some(format!("{FORWARDED}{client_id}")),
-            ..header.clone()
-        };
-        let origin = Some(Box::new(asked.clone()));
-        if !self.control.queue_forward(asked.now, header, body, origin) {
+        if !self.control.queue_client_request(asked.now, asked, header) {
             let why = "too many requests wait for the controller";
             return Some(Ok(Answer::Close(why.to_owned())));
         }
@@ -229,7 +220,14 @@ impl Broker {
                 return;
             };
             match to {
-                Some(to) => self.node.ask_as_it_came(now, to, next),
+                Some(to) => {
+                    let envelope = next.envelope.clone();
+                    let purpose = Purpose::Forward(Box::new(next));
+                    self.node.ask(now, to, ENVELOPE_VERSION, purpose, |writer| {
+                        envelope.encode(writer, ENVELOPE_VERSION)
+                    });
+                }
+
                 None => self.answer_forward_here(now, next),
             }
         }
@@ -250,21 +248,45 @@ impl Broker {
         self.answer_here(&asked);
     }
 
-    /// The controller answered: the client gets it under its own correlation id.
-    pub(crate) fn on_forward_answer(&mut self, origin: Option<Box<Asked>>, frame: &Bytes) {
-        let Some(origin) = origin else {
+    /// Takes in an Envelope response, and sends the response inside to the client.
+    pub(crate) fn on_forward_answer(
+        &mut self,
+        now: Time,
+        forward: Forward,
+        version: i16,
+        mut body: Reader,
+    ) {
+        let response = EnvelopeResponse::decode(&mut body, version).ok();
+        let from_controller =
+            |one: &EnvelopeResponse| one.error_code != ErrorCode::NotController.code();
+        let Some(response) = response.filter(from_controller) else {
+            return self.on_forward_lost(now, forward);
+        };
+        let Some(origin) = forward.origin else {
             return;
         };
         let connection = origin.connection;
-        if !matches!(self.parked.get(connection), Some(Waiting::Forwarded)) || frame.len() < 4 {
+        if !matches!(self.parked.get(connection), Some(Waiting::Forwarded)) {
             return;
         }
         self.parked.take(connection);
-        let length = u32::try_from(frame.len()).expect("it came in one frame");
-        let mut head = length.to_be_bytes().to_vec();
-        head.extend_from_slice(&origin.correlation_id.to_be_bytes());
-        self.node
-            .reply(connection, vec![Bytes::from(head), frame.slice(4..)]);
+        match (
+            ErrorCode::answered(response.error_code),
+            response.response_data,
+        ) {
+            (ErrorCode::None, Some(inner)) => {
+                let mut frame = Writer::new();
+                frame.piece(&inner);
+                self.node.reply(connection, frame.finish_frame());
+            }
+            (error, _) => {
+                let why = format!(
+                    "the controller refused the forwarded request: {}",
+                    error.name()
+                );
+                self.close(now, connection, why);
+            }
+        }
     }
 
     /// The controller did not answer, and nobody knows whether it did what was asked: the next one is asked.
@@ -291,18 +313,17 @@ impl Broker {
     pub(super) fn ask_next_controller(&mut self, now: Time, asked: Asked, why: &str) {
         let connection = asked.connection;
         let client_id = self.connections.get(connection).map(|one| one.client_id());
-        let own = client_id.filter(|id| !id.starts_with(FORWARDED));
-        if let (Some(client_id), Some(body)) = (own, asked.body.clone())
-            && FOR_CONTROLLER.contains(&asked.api)
+        if let Some(client_id) = client_id
+            && asked.route.is_forwarded()
+            && asked.envelope.is_none()
         {
             let header = RequestHeader {
                 api_key: asked.api,
                 api_version: asked.version,
                 correlation_id: asked.correlation_id,
-                client_id: Some(format!("{FORWARDED}{client_id}")),
+                client_id: Some(client_id.to_owned()),
             };
-            let origin = Some(Box::new(asked));
-            if self.control.queue_forward(now, header, body, origin) {
+            if self.control.queue_client_request(now, &asked, &header) {
                 return self.parked.put(connection, None, Waiting::Forwarded);
             }
         }

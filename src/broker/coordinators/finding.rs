@@ -148,7 +148,7 @@ impl Broker {
         }
         let id = self.fresh_topic_id();
         if let Ok(records) = create_topic(self.control.facts(&self.node), &planned, id) {
-            let who = self.connections.who(asked.connection);
+            let who = self.connections.who(asked);
             let cause = format!("a {}'s coordinator is {who}", topic.about);
             // What cannot be written now is tried again by the next one who asks.
             let _written = self.commit(asked.now, &records, &cause);

@@ -20,6 +20,7 @@ mod disks;
 mod durability;
 mod empty_requests;
 mod epochs;
+mod forwarding;
 mod groups;
 mod hostile;
 mod limits;

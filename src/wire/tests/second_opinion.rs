@@ -83,7 +83,7 @@ fn value<T: Decodable + Encodable>(golden: &Bytes, version: i16) -> Bytes {
 #[test]
 fn another_implementation_agrees_on_values_inside_records() {
     type Recode = fn(&Bytes, i16) -> Bytes;
-    let theirs: [(&str, Recode); 5] = [
+    let theirs: [(&str, Recode); 6] = [
         (
             "ConsumerProtocolAssignment",
             value::<messages::ConsumerProtocolAssignment>,
@@ -91,6 +91,10 @@ fn another_implementation_agrees_on_values_inside_records() {
         (
             "ConsumerProtocolSubscription",
             value::<messages::ConsumerProtocolSubscription>,
+        ),
+        (
+            "DefaultPrincipalData",
+            value::<messages::DefaultPrincipalData>,
         ),
         ("EndTxnMarker", value::<messages::EndTxnMarker>),
         (

@@ -1,0 +1,131 @@
+//! Envelope (58): a client's request that another broker forwards to the controller (KIP-590).
+//!
+//! The request inside goes to its usual handler, with the client's principal and address in its context, and its response
+//! goes back inside the Envelope response. A broker that is not the controller answers NOT_CONTROLLER, so a request is never
+//! forwarded twice.
+//!
+//! Differs from Apache Kafka: brokers have no controller listener, so the request is accepted on every listener, although
+//! none advertises it. A request inside whose body cannot be decoded closes the connection.
+
+use std::net::IpAddr;
+
+use super::{Row, row_of};
+use crate::Broker;
+use crate::dispatch::{Answer, Answered, Asked};
+use crate::principal::KafkaPrincipal;
+use klar_wire::messages::envelope::{EnvelopeRequest, EnvelopeResponse};
+use klar_wire::request::{RequestHeader, decode_header};
+use klar_wire::{ErrorCode, Reader};
+
+pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
+    let envelope = EnvelopeRequest::decode(reader, asked.version)?;
+    let opened = if broker.control.is_controller() {
+        open(asked, envelope)
+    } else {
+        Err(ErrorCode::NotController)
+    };
+    let (row, inner, mut body) = match opened {
+        Ok(opened) => opened,
+        Err(error) => return refuse(asked, error),
+    };
+    if let Some(connection) = broker.connections.get_mut(asked.connection) {
+        // Snapshots show the client's request while it waits for its commit.
+        connection.last_api = Some((inner.api, inner.version));
+    }
+    let answered = (row.answer)(broker, &inner, &mut body);
+    broker.conclude(&inner, answered);
+    Ok(Answer::Parked)
+}
+
+/// Checks an Envelope. Returns the API, the context and the body of the request inside.
+fn open(
+    asked: &Asked,
+    envelope: EnvelopeRequest,
+) -> Result<(&'static Row, Asked, Reader), ErrorCode> {
+    let principal = envelope.request_principal.and_then(KafkaPrincipal::decode);
+    let principal = principal.ok_or(ErrorCode::PrincipalDeserializationFailure)?;
+    let address = ip_address(&envelope.client_host_address).ok_or(ErrorCode::InvalidRequest)?;
+    let mut body = Reader::new(envelope.request_data);
+    let header = decode_header(&mut body).ok();
+    let header = header.filter(RequestHeader::version_known);
+    let header = header.ok_or(ErrorCode::UnsupportedVersion)?;
+    let row = row_of(header.api_key as i16).filter(|row| row.route.is_forwarded());
+    let row = row.ok_or(ErrorCode::InvalidRequest)?;
+    Ok((
+        row,
+        asked.enveloped(header, row.route, principal, address),
+        body,
+    ))
+}
+
+fn ip_address(octets: &[u8]) -> Option<IpAddr> {
+    let v4 = <[u8; 4]>::try_from(octets).map(IpAddr::from);
+    v4.or_else(|_| <[u8; 16]>::try_from(octets).map(IpAddr::from))
+        .ok()
+}
+
+fn refuse(asked: &Asked, error: ErrorCode) -> Answered {
+    let response = EnvelopeResponse {
+        response_data: None,
+        error_code: asked.code(error),
+    };
+    let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
+    Ok(Answer::Reply(parts))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{Ipv4Addr, Ipv6Addr};
+
+    use bytes::Bytes;
+
+    use super::*;
+    use crate::dispatch::ApiRoute;
+    use klar_base::ids::{ConnectionId, Time};
+    use klar_wire::{ApiKey, Writer};
+
+    fn header(api_key: ApiKey, correlation_id: i32) -> RequestHeader {
+        RequestHeader {
+            api_key,
+            api_version: 0,
+            correlation_id,
+            client_id: None,
+        }
+    }
+
+    #[test]
+    fn the_request_inside_has_the_clients_principal_and_address() {
+        let origin = (1, IpAddr::from(Ipv4Addr::LOCALHOST));
+        let outer = header(ApiKey::Envelope, 5);
+        let outer = Asked::new(
+            Time(0),
+            ConnectionId(3),
+            origin,
+            &outer,
+            ApiRoute::PeersOnly,
+        );
+        assert_eq!(outer.principal, KafkaPrincipal::Anonymous);
+        let mut request = Writer::new();
+        header(ApiKey::UnregisterBroker, 77)
+            .encode(&mut request)
+            .unwrap();
+        let alice = Bytes::from_static(b"\0\0\x05User\x06alice\0\0");
+        let envelope = EnvelopeRequest {
+            request_data: request.finish_value(),
+            request_principal: Some(alice.clone()),
+            client_host_address: Ipv6Addr::LOCALHOST.octets().to_vec().into(),
+        };
+        let (_, inner, _) = open(&outer, envelope).unwrap();
+        let KafkaPrincipal::Named(principal) = &inner.principal else {
+            panic!("{inner:?}");
+        };
+        assert_eq!((&*principal.r#type, &*principal.name), ("User", "alice"));
+        assert_eq!(inner.principal.encode(), alice);
+        assert_eq!(inner.client_address, Ipv6Addr::LOCALHOST);
+        assert_eq!(
+            (inner.api, inner.route),
+            (ApiKey::UnregisterBroker, ApiRoute::Controller)
+        );
+        assert_eq!((inner.correlation_id, inner.listener), (77, 1));
+    }
+}

@@ -1,0 +1,192 @@
+//! Requests that brokers forward to the controller in an Envelope (KIP-590).
+
+use bytes::Bytes;
+
+use klar_base::ids::BrokerId;
+use klar_broker::effect::{Effect, PeerLane};
+use klar_inspect::{Durability, EventKind};
+use klar_wire::messages::create_topics::{
+    CreatableTopic, CreateTopicsRequest, CreateTopicsResponse,
+};
+use klar_wire::messages::envelope::{EnvelopeRequest, EnvelopeResponse};
+use klar_wire::request::{RequestHeader, decode_header};
+use klar_wire::{ApiKey, ErrorCode, Reader, Writer, response};
+
+use crate::cluster::{Client, Cluster};
+use crate::rig::ask;
+
+/// `User:ANONYMOUS`: the version, two compact strings, "not token-authenticated", and no tagged fields.
+const ANONYMOUS: &[u8] = b"\0\0\x05User\x0aANONYMOUS\0\0";
+
+/// A cluster, its controller and another broker.
+fn three_brokers() -> (Cluster, BrokerId, BrokerId) {
+    let mut cluster = Cluster::new(3, Durability::Os);
+    cluster.wait_until_whole();
+    let controller = cluster.metadata(BrokerId(1), "none").controller_id;
+    (cluster, BrokerId(controller), BrokerId(controller % 3 + 1))
+}
+
+fn header(api_key: ApiKey, api_version: i16) -> Writer {
+    let mut writer = Writer::new();
+    let header = RequestHeader {
+        api_key,
+        api_version,
+        correlation_id: 77,
+        client_id: Some("test".to_owned()),
+    };
+    header.encode(&mut writer).unwrap();
+    writer
+}
+
+/// The envelope that a client's CreateTopics for topic `t` goes in.
+fn create_topic() -> EnvelopeRequest {
+    let request = CreateTopicsRequest {
+        topics: vec![CreatableTopic {
+            name: "t".to_owned(),
+            num_partitions: 1,
+            replication_factor: 1,
+            ..CreatableTopic::default()
+        }],
+        ..CreateTopicsRequest::default()
+    };
+    let mut writer = header(ApiKey::CreateTopics, 7);
+    request.encode(&mut writer, 7).unwrap();
+    EnvelopeRequest {
+        request_data: writer.finish_value(),
+        request_principal: Some(Bytes::from_static(ANONYMOUS)),
+        client_host_address: Bytes::from_static(&[127, 0, 0, 1]),
+    }
+}
+
+fn send(cluster: &mut Cluster, to: BrokerId, envelope: &EnvelopeRequest) -> EnvelopeResponse {
+    let peer = cluster.connect(to);
+    ask!(cluster, peer, Envelope, 0, *envelope, EnvelopeResponse)
+}
+
+/// Sends the request of [`create_topic`], and takes the forwarded frame off the network.
+fn intercept(cluster: &mut Cluster, client: Client) -> (RequestHeader, EnvelopeRequest) {
+    let mut effects = Vec::new();
+    cluster.with(client.0, |broker, now| {
+        broker.on_frame(now, client.1, create_topic().request_data);
+        effects = broker.effects();
+    });
+    let [
+        Effect::Send {
+            lane: PeerLane::Forward,
+            frame,
+            ..
+        },
+    ] = effects.as_slice()
+    else {
+        panic!("{effects:?}");
+    };
+    let mut reader = Reader::new(Bytes::from(frame.concat()).slice(4..));
+    let header = decode_header(&mut reader).unwrap();
+    (header, EnvelopeRequest::decode(&mut reader, 0).unwrap())
+}
+
+fn refusal(of: &RequestHeader, error: ErrorCode) -> Bytes {
+    let mut writer = Writer::new();
+    response::encode_header(&mut writer, ApiKey::Envelope, 0, of.correlation_id);
+    let response = EnvelopeResponse {
+        response_data: None,
+        error_code: error.code(),
+    };
+    response.encode(&mut writer, 0).unwrap();
+    writer.finish_value()
+}
+
+#[test]
+fn a_request_is_forwarded_unchanged_with_its_clients_principal_and_address() {
+    let (mut cluster, _, other) = three_brokers();
+    let client = cluster.connect(other);
+    let (header, envelope) = intercept(&mut cluster, client);
+    assert_eq!((header.api_key, header.api_version), (ApiKey::Envelope, 0));
+    assert_eq!(header.client_id, Some(format!("broker-{other}")));
+    assert_eq!(envelope, create_topic());
+}
+
+#[test]
+fn the_controller_answers_inside_the_envelope_and_names_the_client() {
+    let (mut cluster, controller, _) = three_brokers();
+    let outer = send(&mut cluster, controller, &create_topic());
+    assert_eq!(outer.error_code, 0);
+    let mut inner = Reader::new(outer.response_data.unwrap());
+    let correlation_id = response::decode_header(&mut inner, ApiKey::CreateTopics, 7);
+    assert_eq!(correlation_id.unwrap(), 77);
+    let created = CreateTopicsResponse::decode(&mut inner, 7).unwrap();
+    assert_eq!((created.topics[0].error_code, inner.remaining()), (0, 0));
+    let cause = cluster.notes.iter().find_map(|(_, note)| match note {
+        EventKind::TopicCreated { cause, .. } => Some(cause.as_str()),
+        _ => None,
+    });
+    assert_eq!(cause, Some("asked for by test through another broker"));
+}
+
+#[test]
+fn an_envelope_that_cannot_be_handled_is_refused_and_changes_nothing() {
+    let (mut cluster, controller, other) = three_brokers();
+    let mut refuses = |to, error: ErrorCode, change: &dyn Fn(&mut EnvelopeRequest)| {
+        let mut envelope = create_topic();
+        change(&mut envelope);
+        let response = send(&mut cluster, to, &envelope);
+        let outcome = (response.error_code, response.response_data);
+        assert_eq!(outcome, (error.code(), None), "{envelope:?}");
+    };
+    refuses(other, ErrorCode::NotController, &|_| ());
+    let newer = [b"\0\x01", &ANONYMOUS[2..]].concat();
+    for principal in [None, Some(&ANONYMOUS[..5]), Some(&newer)] {
+        refuses(
+            controller,
+            ErrorCode::PrincipalDeserializationFailure,
+            &|envelope| {
+                envelope.request_principal = principal.map(Bytes::copy_from_slice);
+            },
+        );
+    }
+    refuses(controller, ErrorCode::InvalidRequest, &|envelope| {
+        envelope.client_host_address.truncate(3);
+    });
+    refuses(controller, ErrorCode::UnsupportedVersion, &|envelope| {
+        envelope.request_data.truncate(3);
+    });
+    for (api, version, error) in [
+        (ApiKey::CreateTopics, 99, ErrorCode::UnsupportedVersion),
+        (ApiKey::Produce, 9, ErrorCode::InvalidRequest),
+        (ApiKey::Envelope, 0, ErrorCode::InvalidRequest),
+    ] {
+        refuses(controller, error, &|envelope| {
+            envelope.request_data = header(api, version).finish_value();
+        });
+    }
+    assert!(cluster.picture(controller).topics.is_empty());
+}
+
+#[test]
+fn a_request_is_forwarded_again_after_not_controller() {
+    let (mut cluster, controller, other) = three_brokers();
+    let client = cluster.connect(other);
+    let (header, _) = intercept(&mut cluster, client);
+    let frame = refusal(&header, ErrorCode::NotController);
+    cluster.with(other, |broker, now| {
+        broker.on_peer_frame(now, controller, PeerLane::Forward, frame);
+    });
+    cluster.pass_ms(1_000);
+    let mut body = cluster.body(client, ApiKey::CreateTopics, 7);
+    let created = CreateTopicsResponse::decode(&mut body, 7).unwrap();
+    assert_eq!(created.topics[0].error_code, 0);
+}
+
+#[test]
+fn any_other_refusal_of_the_envelope_closes_the_clients_connection() {
+    let (mut cluster, controller, other) = three_brokers();
+    let client = cluster.connect(other);
+    let (header, _) = intercept(&mut cluster, client);
+    let frame = refusal(&header, ErrorCode::InvalidRequest);
+    cluster.with(other, |broker, now| {
+        broker.on_peer_frame(now, controller, PeerLane::Forward, frame);
+        let effects = broker.effects();
+        let closes = |effect: &Effect| matches!(effect, Effect::Close { to, why } if *to == client.1 && why.contains("INVALID_REQUEST"));
+        assert!(effects.iter().any(closes), "{effects:?}");
+    });
+}
