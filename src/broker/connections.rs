@@ -4,6 +4,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use crate::config::ConnectionFacts;
+use crate::event_rate::EventRate;
+use crate::request::Asked;
 use klar_base::ids::{BrokerId, ConnectionId, Time};
 use klar_inspect::{
     AskedApi, ConnectionEnd, ConnectionSnapshot, Contact, GONE_KEPT, Isolation, Told,
@@ -11,17 +14,14 @@ use klar_inspect::{
 };
 use klar_wire::{ApiKey, ErrorCode};
 
-use super::CONNECTIONS_SHOWN;
-use super::config::ConnectionFacts;
-use super::dispatch::Asked;
-use super::event_rate::EventRate;
-
 /// Characters of a client id or software name that are kept.
 const NAME_CHARS: usize = 128;
 /// Characters of the reason a connection ended for that are kept.
 const REASON_CHARS: usize = 512;
 /// APIs of a connection that are counted one by one; a client asks for a dozen.
 const ASKED_KEPT: usize = 24;
+/// Connections a picture lists; `broker.connections` counts all.
+pub const CONNECTIONS_SHOWN: usize = 256;
 
 /// One client connection.
 #[derive(Debug)]

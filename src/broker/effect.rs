@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use bytes::Bytes;
+
 use klar_base::ids::{BrokerId, ConnectionId};
 use klar_inspect::EventKind;
 use klar_storage::Cleaning;

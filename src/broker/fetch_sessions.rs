@@ -272,7 +272,7 @@ impl FetchSessions {
 }
 
 impl Session {
-    fn knows(&self, wanted: &Wanted) -> bool {
+    pub(crate) fn knows(&self, wanted: &Wanted) -> bool {
         self.places
             .contains_key(&(wanted.topic.clone(), wanted.partition))
     }

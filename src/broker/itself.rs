@@ -7,10 +7,9 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use klar_base::ids::{ConnectionId, Time};
 
-use super::Broker;
-use super::effect::PeerLane;
+use crate::effect::PeerLane;
+use klar_base::ids::ConnectionId;
 
 const LANES: [PeerLane; 7] = [
     PeerLane::Quorum,
@@ -25,13 +24,13 @@ const LANES: [PeerLane; 7] = [
 /// What this broker asked itself and has not heard yet, and what it has answered itself.
 #[derive(Debug, Default)]
 pub(super) struct Itself {
-    requests: VecDeque<(PeerLane, Bytes)>,
+    pub requests: VecDeque<(PeerLane, Bytes)>,
     /// `None` where the connection would have been closed.
-    answers: VecDeque<(PeerLane, Option<Bytes>)>,
+    pub answers: VecDeque<(PeerLane, Option<Bytes>)>,
 }
 
 /// The connection that stands for a lane to this broker itself.
-fn connection_of(lane: PeerLane) -> ConnectionId {
+pub(crate) fn connection_of(lane: PeerLane) -> ConnectionId {
     let place = LANES.iter().position(|one| *one == lane);
     ConnectionId(u64::MAX - place.expect("every lane is listed") as u64)
 }
@@ -57,56 +56,31 @@ impl Itself {
     pub fn close(&mut self, lane: PeerLane) {
         self.answers.push_back((lane, None));
     }
+
+    /// Drops the request and the response that are queued on a lane.
+    pub fn forget(&mut self, lane: PeerLane) {
+        self.requests.retain(|(asked, _)| *asked != lane);
+        self.answers.retain(|(asked, _)| *asked != lane);
+    }
 }
 
 fn unframed(frame: &[Bytes]) -> Bytes {
     Bytes::from(frame.concat()).slice(4..)
 }
 
-impl Broker {
-    /// Answers what this broker asked itself, and takes its answers in. Returns whether there was anything.
-    pub(super) fn hear_itself(&mut self, now: Time) -> bool {
-        let requests = std::mem::take(&mut self.node.itself.requests);
-        let mut heard = !requests.is_empty();
-        for (lane, frame) in requests {
-            self.dispatch(now, connection_of(lane), frame);
-        }
-        let me = self.node.config.id;
-        for (lane, answer) in std::mem::take(&mut self.node.itself.answers) {
-            heard = true;
-            match answer {
-                Some(frame) => self.take_peer_frame(now, me, lane, frame),
-                None => self.lose_lane(now, me, lane),
-            }
-        }
-        if heard {
-            self.changed += 1;
-        }
-        heard
-    }
-
-    /// Forgets a request of this broker to itself that took too long.
-    pub(super) fn stop_asking_itself(&mut self, now: Time, lane: PeerLane) {
-        let itself = &mut self.node.itself;
-        itself.requests.retain(|(asked, _)| *asked != lane);
-        itself.answers.retain(|(asked, _)| *asked != lane);
-        self.forget_connection(now, connection_of(lane), "");
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::path::PathBuf;
 
-    use klar_base::ids::BrokerId;
+    use klar_base::ids::{BrokerId, Time};
     use klar_inspect::Durability;
     use klar_storage::MemoryDisk;
     use klar_wire::messages::allocate_producer_ids::AllocateProducerIdsRequest;
 
-    use super::super::effect::Effect;
-    use super::super::peers::Purpose;
-    use super::super::{BrokerConfig, Listener};
     use super::*;
+    use crate::effect::Effect;
+    use crate::peers::Purpose;
+    use crate::{Broker, BrokerConfig, Listener};
 
     const ME: BrokerId = BrokerId(1);
 

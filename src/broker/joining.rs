@@ -2,7 +2,7 @@
 //!
 //! It may if it has already written there. Otherwise the broker asks the transaction's coordinator. For clients of
 //! transaction version 2, that request adds the partition to the transaction. Older clients add it themselves, and the
-//! answer confirms that. Produce and TxnOffsetCommit use the same function, [`Broker::may_join`]. Their requests wait for
+//! answer confirms that. Produce and TxnOffsetCommit use the same function, [`Joining::may_join`]. Their requests wait for
 //! the answer.
 //!
 //! A request to the coordinator that fails with a retriable error is repeated until the client's request has waited long
@@ -10,6 +10,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::effect::PeerLane;
+use crate::node::Node;
+use crate::partition_key::PartitionKey;
+use crate::peers::Purpose;
+use crate::replicas::Replicas;
+use crate::replicas::roles::partition_of;
+use crate::request::Asked;
 use klar_base::ids::{BrokerId, ConnectionId, ProducerEpoch, ProducerId, Time};
 use klar_state::txn::STATE_TOPIC;
 use klar_storage::{FirstSequence, Marker};
@@ -18,14 +25,6 @@ use klar_wire::messages::add_partitions_to_txn::{
     AddPartitionsToTxnTransaction,
 };
 use klar_wire::{ApiKey, ErrorCode, Reader};
-
-use super::Broker;
-use super::dispatch::Asked;
-use super::effect::PeerLane;
-use super::parked::Waiting;
-use super::peers::Purpose;
-use super::replicas::partition::PartitionKey;
-use super::replicas::roles::partition_of;
 
 /// The version brokers ask in.
 const VERSION: i16 = 5;
@@ -201,13 +200,29 @@ impl Join {
 }
 
 impl Joining {
+    /// Ends the verifications that are overdue and sends those that are due. Returns the connections that have a result.
+    pub fn drive(&mut self, node: &mut Node, now: Time) -> Vec<ConnectionId> {
+        if self.by_connection.is_empty() {
+            return Vec::new();
+        }
+        for join in self.by_connection.values_mut() {
+            if join.until <= now && join.stage != Stage::Answered {
+                join.refuse(join.trouble);
+            }
+        }
+        self.ask_to_join(node, now);
+        let joins = self.by_connection.iter();
+        let answered = joins.filter(|(_, join)| join.stage == Stage::Answered);
+        answered.map(|(id, _)| *id).collect()
+    }
+
     /// A connection is gone, and so is what it asked.
     pub fn forget_connection(&mut self, id: ConnectionId) {
         let _told = self.end(id);
     }
 
     /// Ends a connection's wait: what is not known by now is refused.
-    fn end(&mut self, id: ConnectionId) -> Option<Joined> {
+    pub(crate) fn end(&mut self, id: ConnectionId) -> Option<Joined> {
         let mut join = self.by_connection.remove(&id)?;
         self.held_bytes -= join.held_bytes;
         join.refuse(join.trouble);
@@ -260,33 +275,29 @@ impl Joining {
             }
         }
     }
-}
 
-impl Broker {
     /// Which of these partitions a transaction may write to; `None` while its coordinator is asked. Then the request has to
-    /// wait in `parked`, as [`Waiting::Joining`] or to be answered later, and calls this again when it is woken.
+    /// wait in `parked`, as `Waiting::Joining` or to be answered later, and calls this again when it is woken.
     ///
     /// With each partition comes the first sequence that is to be written, −1 for none.
-    pub(super) fn may_join(
+    pub(crate) fn may_join(
         &mut self,
+        node: &Node,
+        replicas: &mut Replicas,
         asked: &Asked,
         who: &Transactional,
         partitions: &[(PartitionKey, i32)],
     ) -> Option<Joined> {
         let connection = asked.connection;
-        if let Some(join) = self.joining.by_connection.get(&connection) {
+        if let Some(join) = self.by_connection.get(&connection) {
             let waits = join.stage != Stage::Answered && asked.patience.get().is_some();
-            return if waits {
-                None
-            } else {
-                self.joining.end(connection)
-            };
+            return if waits { None } else { self.end(connection) };
         }
-        let verifies = self.node.flag("transaction.partition.verification.enable");
+        let verifies = node.flag("transaction.partition.verification.enable");
         let adds = who.client == ClientKnows::LeaderAdds;
         let mut verdicts = BTreeMap::new();
         for (key, sequence) in partitions {
-            let partition = partition_of(&mut self.replicas.topics, *key);
+            let partition = partition_of(&mut replicas.topics, *key);
             let partition = partition.filter(|partition| partition.role.leads());
             // Without a log, or elsewhere, the write itself finds out.
             let Some(log) = partition.and_then(|partition| partition.log.as_mut()) else {
@@ -322,50 +333,26 @@ impl Broker {
             until: asked.patience.get().unwrap_or(asked.now),
             held_bytes: 0,
         };
-        self.joining.by_connection.insert(connection, join);
+        self.by_connection.insert(connection, join);
         None
     }
 
-    /// Asks the coordinators of transactions, and wakes the requests whose answers are there.
-    pub(super) fn drive_joining(&mut self, now: Time) {
-        if self.joining.by_connection.is_empty() {
-            return;
-        }
-        for join in self.joining.by_connection.values_mut() {
-            if join.until <= now && join.stage != Stage::Answered {
-                join.refuse(join.trouble);
-            }
-        }
-        self.ask_to_join(now);
-        let joins = self.joining.by_connection.iter();
-        let answered = joins.filter(|(_, join)| join.stage == Stage::Answered);
-        let answered: Vec<ConnectionId> = answered.map(|(id, _)| *id).collect();
-        for connection in answered {
-            match self.parked.get(connection) {
-                Some(Waiting::Joining(_)) => self.retry_joined(now, connection),
-                Some(Waiting::Later(_)) => self.answer_later(now, connection, true),
-                // Its own verb is not over yet.
-                _ => {}
-            }
-        }
-    }
-
     /// Sends each coordinator that is not being asked what is due.
-    fn ask_to_join(&mut self, now: Time) {
+    fn ask_to_join(&mut self, node: &mut Node, now: Time) {
         let due = |join: &Join| match join.stage {
             Stage::Due(at) => at <= now,
             Stage::Queued => true,
             Stage::Asked | Stage::Answered => false,
         };
-        let joins = self.joining.by_connection.iter();
+        let joins = self.by_connection.iter();
         let joins = joins.filter(|(_, join)| due(join));
         let joins: Vec<(ConnectionId, Option<BrokerId>)> = joins
-            .map(|(id, join)| (*id, self.coordinator_of(STATE_TOPIC, &join.who.id)))
+            .map(|(id, join)| (*id, node.coordinator_of(STATE_TOPIC, &join.who.id)))
             .collect();
         let mut questions: BTreeMap<BrokerId, Vec<ConnectionId>> = BTreeMap::new();
         let mut named = BTreeSet::new();
         for (connection, to) in joins {
-            let Some(join) = self.joining.by_connection.get_mut(&connection) else {
+            let Some(join) = self.by_connection.get_mut(&connection) else {
                 continue;
             };
             let Some(to) = to else {
@@ -373,7 +360,7 @@ impl Broker {
                 continue;
             };
             join.stage = Stage::Queued;
-            if !self.node.peers.is_free(to, PeerLane::Joining) {
+            if !node.peers.is_free(to, PeerLane::Joining) {
                 continue;
             }
             let question = questions.entry(to).or_default();
@@ -387,43 +374,23 @@ impl Broker {
         for (to, connections) in questions {
             let joins = connections
                 .iter()
-                .filter_map(|id| self.joining.by_connection.get(id));
-            let transactions = joins.map(|join| self.transaction_of(join)).collect();
+                .filter_map(|id| self.by_connection.get(id));
+            let transactions = joins.map(|join| transaction_of(node, join)).collect();
             let request = AddPartitionsToTxnRequest {
                 transactions,
                 ..AddPartitionsToTxnRequest::default()
             };
             let purpose = Purpose::Join(connections);
-            self.node.ask(now, to, VERSION, purpose, |writer| {
+            node.ask(now, to, VERSION, purpose, |writer| {
                 request.encode(writer, VERSION)
             });
         }
     }
 
-    fn transaction_of(&self, join: &Join) -> AddPartitionsToTxnTransaction {
-        let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
-        for (id, index) in join.unknown() {
-            if let Some(topic) = self.node.image.topic(id) {
-                topics.entry(&topic.name).or_default().push(index);
-            }
-        }
-        let topics = topics.into_iter();
-        let topics = topics.map(|(name, partitions)| AddPartitionsToTxnTopic {
-            name: name.to_owned(),
-            partitions,
-        });
-        AddPartitionsToTxnTransaction {
-            transactional_id: join.who.id.clone(),
-            producer_id: join.who.producer.0,
-            producer_epoch: join.who.epoch.0,
-            verify_only: join.who.client != ClientKnows::LeaderAdds,
-            topics: topics.collect(),
-        }
-    }
-
     /// A coordinator answered for the transactions of these connections.
-    pub(super) fn on_join_answer(
+    pub(crate) fn on_join_answer(
         &mut self,
+        node: &Node,
         now: Time,
         connections: &[ConnectionId],
         version: i16,
@@ -438,7 +405,7 @@ impl Broker {
             .map(|result| (result.transactional_id, result.topic_results))
             .collect();
         for connection in connections {
-            let Some(join) = self.joining.by_connection.get_mut(connection) else {
+            let Some(join) = self.by_connection.get_mut(connection) else {
                 continue;
             };
             if join.stage != Stage::Asked {
@@ -459,11 +426,7 @@ impl Broker {
             let topics = results.get(&join.who.id).into_iter().flatten();
             let mut codes = BTreeMap::new();
             for topic in topics {
-                let id = self
-                    .node
-                    .image
-                    .topic_named(&topic.name)
-                    .map(|topic| topic.id);
+                let id = node.image.topic_named(&topic.name).map(|topic| topic.id);
                 for partition in &topic.results_by_partition {
                     if let Some(id) = id {
                         let key = (id, partition.partition_index);
@@ -476,14 +439,35 @@ impl Broker {
     }
 
     /// A coordinator did not answer.
-    pub(super) fn on_join_lost(&mut self, now: Time, connections: &[ConnectionId]) {
+    pub(crate) fn on_join_lost(&mut self, now: Time, connections: &[ConnectionId]) {
         for connection in connections {
-            if let Some(join) = self.joining.by_connection.get_mut(connection)
+            if let Some(join) = self.by_connection.get_mut(connection)
                 && join.stage == Stage::Asked
             {
                 join.try_again(now, ErrorCode::NetworkException);
             }
         }
+    }
+}
+
+fn transaction_of(node: &Node, join: &Join) -> AddPartitionsToTxnTransaction {
+    let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
+    for (id, index) in join.unknown() {
+        if let Some(topic) = node.image.topic(id) {
+            topics.entry(&topic.name).or_default().push(index);
+        }
+    }
+    let topics = topics.into_iter();
+    let topics = topics.map(|(name, partitions)| AddPartitionsToTxnTopic {
+        name: name.to_owned(),
+        partitions,
+    });
+    AddPartitionsToTxnTransaction {
+        transactional_id: join.who.id.clone(),
+        producer_id: join.who.producer.0,
+        producer_epoch: join.who.epoch.0,
+        verify_only: join.who.client != ClientKnows::LeaderAdds,
+        topics: topics.collect(),
     }
 }
 

@@ -6,18 +6,22 @@
 use std::path::PathBuf;
 
 use bytes::Bytes;
+use rand::rngs::SmallRng;
+
+use crate::config::BrokerConfig;
+use crate::effect::Effect;
+use crate::itself::{Itself, lane_of};
+use crate::peers::{Peers, Purpose};
 use klar_base::ids::{BrokerEpoch, BrokerId, ConnectionId, PartitionIndex, Time, TopicId};
 use klar_inspect::EventKind;
+use klar_state::group::partition_of;
 use klar_state::metadata::{BrokerSettings, Image};
 use klar_storage::{BrokerDir, Disk};
 use klar_wire::request::RequestHeader;
 use klar_wire::{EncodeError, Writer};
-use rand::rngs::SmallRng;
 
-use super::BrokerConfig;
-use super::effect::Effect;
-use super::itself::{Itself, lane_of};
-use super::peers::{Peers, Purpose};
+/// How the message of a deliberate panic begins: a broker ends itself on a disk that cannot keep a promise.
+pub const STOPS_ITSELF: &str = "the broker stops itself: ";
 
 /// What rooms share. See the module.
 pub(super) struct Node {
@@ -133,5 +137,29 @@ impl Node {
         } else {
             self.effects.push(Effect::Send { to, lane, frame })
         }
+    }
+
+    /// An id no topic has: neither all zeros nor one of Kafka's reserved first hundred.
+    pub(crate) fn fresh_topic_id(&mut self) -> TopicId {
+        use rand::Rng as _;
+        loop {
+            let mut bytes: [u8; 16] = self.random.random();
+            // The form of a random UUID, as Kafka's are.
+            bytes[6] = bytes[6] & 0x0f | 0x40;
+            bytes[8] = bytes[8] & 0x3f | 0x80;
+            let id = TopicId(bytes);
+            // Kafka avoids ids that print with a leading dash: tools take them for options.
+            if self.image.topic(id).is_none() && !id.to_string().starts_with('-') {
+                return id;
+            }
+        }
+    }
+
+    /// Who coordinates what has this name, as the image says; `None` while nobody leads.
+    pub(crate) fn coordinator_of(&self, topic: &str, name: &str) -> Option<BrokerId> {
+        let topic = self.image.topic_named(topic)?;
+        let partitions = i32::try_from(topic.partitions.len()).ok()?;
+        let index = PartitionIndex(partition_of(name, partitions));
+        topic.partition(index)?.leader
     }
 }

@@ -6,34 +6,37 @@
 
 use std::path::Path;
 
+use rand::SeedableRng as _;
+use rand::rngs::SmallRng;
+
+use crate::config::{BrokerConfig, Listener, OpenError};
+use crate::connections::Connections;
+use crate::control::consequences::Consequences;
+use crate::control::metadata_log::{self, MetadataLog};
+use crate::control::metadata_snapshots::MayBeLost;
+use crate::control::quorum_log::QUORUM_STATE_FILE;
+use crate::control::snapshots::Pace;
+use crate::control::{Control, Past};
+use crate::control_steps::apply::{apply_committed, carry_out, on_metadata_synced};
+use crate::control_steps::quorum_log::with_quorum;
+use crate::coordinators::epoch_recovery::EpochRecovery;
+use crate::coordinators::groups::Groups;
+use crate::coordinators::transactions::Transactions;
+use crate::coordinators::waits::Waits;
+use crate::fetch_sessions::FetchSessions;
+use crate::joining::Joining;
+use crate::node::Node;
+use crate::parked::Parked;
+use crate::picture::Shown;
+use crate::replicas::Replicas;
+use crate::state::Broker;
+use crate::timers::Timers;
 use klar_base::ids::{BrokerEpoch, BrokerId, Offset, Time};
 use klar_inspect::amounts::counted;
 use klar_inspect::{Durability, EventKind, Totals};
 use klar_state::metadata::{BrokerImage, BrokerSettings, Image, Record};
 use klar_state::quorum::{ElectionState, SnapshotId};
 use klar_storage::{BrokerDir, Disk, LogConfig, StorageError};
-use rand::SeedableRng as _;
-use rand::rngs::SmallRng;
-
-use super::connections::Connections;
-use super::control::consequences::Consequences;
-use super::control::metadata_log::{self, MetadataLog};
-use super::control::metadata_snapshots::MayBeLost;
-use super::control::quorum_log::QUORUM_STATE_FILE;
-use super::control::snapshots::Pace;
-use super::control::{Control, Past};
-use super::coordinators::epoch_recovery::EpochRecovery;
-use super::coordinators::groups::Groups;
-use super::coordinators::transactions::Transactions;
-use super::coordinators::waits::Waits;
-use super::fetch_sessions::FetchSessions;
-use super::joining::Joining;
-use super::node::Node;
-use super::parked::Parked;
-use super::picture::Shown;
-use super::replicas::Replicas;
-use super::ticks::Timers;
-use super::{Broker, BrokerConfig, Listener, OpenError};
 
 /// Which security protocol each listener has.
 const PROTOCOLS: &str = "listener.security.protocol.map";
@@ -159,97 +162,98 @@ impl Broker {
         let may_have_lost = !clean && node.config.durability != Durability::Memory;
         broker.transactions.recovery =
             EpochRecovery::open(&mut *node.disk, &node.dir, may_have_lost);
-        broker.note_unsound(unfinished, found.broken);
-        broker.begin(now);
-        broker.tell_of_start(clean, fresh);
+        note_unsound(&mut broker.node, unfinished, found.broken);
+        begin(&mut broker, now);
+        tell_of_start(&mut broker, clean, fresh);
         Ok(broker)
     }
+}
 
-    /// Reports what opening the directory found and could not repair.
-    fn note_unsound(&mut self, unfinished: Vec<StorageError>, broken: Vec<(SnapshotId, String)>) {
-        for error in unfinished {
-            let path = self.node.config.data_dir.display().to_string();
-            let cause = format!("a deletion stays unfinished: {error}");
-            self.node.note(EventKind::StorageFailed { path, cause });
-        }
-        for (id, why) in broken {
-            self.node.note_snapshot_damaged(id, why);
-        }
+/// Reports what opening the directory found and could not repair.
+fn note_unsound(node: &mut Node, unfinished: Vec<StorageError>, broken: Vec<(SnapshotId, String)>) {
+    for error in unfinished {
+        let path = node.config.data_dir.display().to_string();
+        let cause = format!("a deletion stays unfinished: {error}");
+        node.note(EventKind::StorageFailed { path, cause });
     }
+    for (id, why) in broken {
+        node.note_snapshot_damaged(id, why);
+    }
+}
 
-    /// Joins the quorum. A lone broker becomes the controller at once, and serves what it has when this returns.
-    fn begin(&mut self, now: Time) {
-        self.with_quorum(now, |quorum, log| quorum.on_tick(now, log));
-        if !self.control.is_lone {
-            return;
-        }
-        // On a disk that refuses writes nothing new was committed, and everything in the log still applies.
-        self.apply_committed(now);
-        let own = self.node.image.broker(self.node.config.id);
-        if own.is_some_and(|own| own.incarnation == self.control.registration.incarnation) {
-            self.sync_leader_epochs(now);
-        } else {
-            self.know_itself(now);
-        }
+/// Joins the quorum. A lone broker becomes the controller at once, and serves what it has when this returns.
+fn begin(broker: &mut Broker, now: Time) {
+    with_quorum(broker, now, |quorum, log| quorum.on_tick(now, log));
+    if !broker.control.is_lone {
+        return;
     }
+    // On a disk that refuses writes nothing new was committed, and everything in the log still applies.
+    apply_committed(broker, now);
+    let own = broker.node.image.broker(broker.node.config.id);
+    if own.is_some_and(|own| own.incarnation == broker.control.registration.incarnation) {
+        sync_leader_epochs(broker, now);
+    } else {
+        know_itself(broker, now);
+    }
+}
 
-    /// A lone broker's registration raises its leader epochs, and is synced before a batch carries them. If a power loss kept
-    /// such a batch and took the registration, the epochs in its log could go backwards.
-    fn sync_leader_epochs(&mut self, now: Time) {
-        let has_topics = self.node.image.topics_by_name().next().is_some();
-        if has_topics && self.node.config.durability != Durability::Memory {
-            let log = self.control.metadata_log.log_mut();
-            let synced = log.sync_now(&mut *self.node.disk);
-            self.on_metadata_synced(now, &synced.map_err(|error| error.to_string()));
-        }
+/// A lone broker's registration raises its leader epochs, and is synced before a batch carries them. If a power loss kept
+/// such a batch and took the registration, the epochs in its log could go backwards.
+fn sync_leader_epochs(broker: &mut Broker, now: Time) {
+    let has_topics = broker.node.image.topics_by_name().next().is_some();
+    if has_topics && broker.node.config.durability != Durability::Memory {
+        let log = broker.control.metadata_log.log_mut();
+        let synced = log.sync_now(&mut *broker.node.disk);
+        on_metadata_synced(broker, now, &synced.map_err(|error| error.to_string()));
     }
+}
 
-    /// A lone broker that could not write its registration is in its own image all the same: clients must find it.
-    fn know_itself(&mut self, now: Time) {
-        let before = self.node.image.broker(self.node.config.id);
-        let itself = Record::RegisterBroker(BrokerImage {
-            id: self.node.config.id,
-            incarnation: before.map_or_else(Default::default, |before| before.incarnation),
-            epoch: before.map_or(BrokerEpoch::NONE, |before| before.epoch),
-            endpoints: self.node.endpoints(),
-            rack: self.node.text("broker.rack"),
-            fenced: false,
-            in_controlled_shutdown: false,
-        });
-        self.node.image.apply(&itself);
-        if let Some(controller) = self.control.controller_mut() {
-            controller.decided.apply(&itself);
-        }
-        let brokers = true;
-        self.carry_out(
-            now,
-            Consequences {
-                brokers,
-                ..Consequences::default()
-            },
-        );
+/// A lone broker that could not write its registration is in its own image all the same: clients must find it.
+fn know_itself(broker: &mut Broker, now: Time) {
+    let before = broker.node.image.broker(broker.node.config.id);
+    let itself = Record::RegisterBroker(BrokerImage {
+        id: broker.node.config.id,
+        incarnation: before.map_or_else(Default::default, |before| before.incarnation),
+        epoch: before.map_or(BrokerEpoch::NONE, |before| before.epoch),
+        endpoints: broker.node.endpoints(),
+        rack: broker.node.text("broker.rack"),
+        fenced: false,
+        in_controlled_shutdown: false,
+    });
+    broker.node.image.apply(&itself);
+    if let Some(controller) = broker.control.controller_mut() {
+        controller.decided.apply(&itself);
     }
+    let brokers = true;
+    carry_out(
+        broker,
+        now,
+        Consequences {
+            brokers,
+            ..Consequences::default()
+        },
+    );
+}
 
-    fn tell_of_start(&mut self, clean: bool, fresh: bool) {
-        let how = if clean { "Clean stop" } else { "No clean stop" };
-        let opened = &self.replicas.opened;
-        let (logs, recovered_bytes) = (opened.logs, opened.checked_bytes);
-        self.shown.recovery = if fresh {
-            "A new directory: nothing to check.".to_owned()
-        } else {
-            format!(
-                "{how}: {} opened, {recovered_bytes} bytes checked, {} bytes cut.",
-                counted(logs.into(), "log"),
-                opened.cut_bytes
-            )
-        };
-        self.node.note(EventKind::BrokerStarted {
-            port: self.node.config.between_brokers().address.port(),
-            clean,
-            logs,
-            recovered_bytes,
-        });
-    }
+fn tell_of_start(broker: &mut Broker, clean: bool, fresh: bool) {
+    let how = if clean { "Clean stop" } else { "No clean stop" };
+    let opened = &broker.replicas.opened;
+    let (logs, recovered_bytes) = (opened.logs, opened.checked_bytes);
+    broker.shown.recovery = if fresh {
+        "A new directory: nothing to check.".to_owned()
+    } else {
+        format!(
+            "{how}: {} opened, {recovered_bytes} bytes checked, {} bytes cut.",
+            counted(logs.into(), "log"),
+            opened.cut_bytes
+        )
+    };
+    broker.node.note(EventKind::BrokerStarted {
+        port: broker.node.config.between_brokers().address.port(),
+        clean,
+        logs,
+        recovered_bytes,
+    });
 }
 
 /// What this broker has promised in elections; `None` if it never was in a quorum.

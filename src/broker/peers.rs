@@ -7,17 +7,15 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+
+use crate::effect::PeerLane;
+use crate::partition_key::PartitionKey;
+use crate::request::Asked;
 use klar_base::ids::{BrokerId, ConnectionId, Time};
 use klar_replica::Attempt;
-use klar_state::quorum::QuorumLane;
 use klar_state::txn::Marker;
 use klar_wire::messages::envelope::EnvelopeRequest;
 use klar_wire::{ApiKey, Reader, response};
-
-use super::Broker;
-use super::dispatch::Asked;
-use super::effect::{Effect, PeerLane};
-use super::replicas::partition::PartitionKey;
 
 /// Milliseconds a request to the controller may take. On a busy disk it is slow without being dead, and to hang up on it
 /// would count as this broker's own death.
@@ -200,7 +198,7 @@ impl Peers {
         }
     }
 
-    fn overdue(&self, now: Time) -> Vec<(BrokerId, PeerLane)> {
+    pub fn overdue(&self, now: Time) -> Vec<(BrokerId, PeerLane)> {
         let late = |one: &InFlight| one.until.is_some_and(|until| until <= now);
         let late = self.in_flight.iter().filter(|(_, one)| late(one));
         late.map(|(key, _)| *key).collect()
@@ -223,7 +221,7 @@ impl Peers {
     }
 
     /// The question an answer belongs to; `None` if it is nobody's.
-    fn answered(&mut self, from: BrokerId, lane: PeerLane, frame: &Bytes) -> Option<Told> {
+    pub fn answered(&mut self, from: BrokerId, lane: PeerLane, frame: &Bytes) -> Option<Told> {
         let one = self.in_flight.get(&(from, lane))?;
         let mut body = Reader::new(frame.clone());
         let found = response::decode_header(&mut body, one.purpose.api(), one.version).ok()?;
@@ -236,116 +234,5 @@ impl Peers {
             version: one.version,
             body,
         })
-    }
-}
-
-impl Broker {
-    /// Takes in the answer to what was sent to a peer on a lane: a frame without its length prefix.
-    pub fn on_peer_frame(&mut self, now: Time, from: BrokerId, lane: PeerLane, frame: Bytes) {
-        self.take_peer_frame(now, from, lane, frame);
-        self.after_verb(now);
-    }
-
-    /// Gives an answer to whoever asked; a late one is dropped.
-    pub(super) fn take_peer_frame(
-        &mut self,
-        now: Time,
-        from: BrokerId,
-        lane: PeerLane,
-        frame: Bytes,
-    ) {
-        if let Some(told) = self.node.peers.answered(from, lane, &frame) {
-            self.take_answer(now, from, told);
-            self.changed += 1;
-        }
-    }
-
-    /// The connection to a peer could not be made or is lost, with whatever was in flight on it.
-    pub fn on_peer_lost(&mut self, now: Time, peer: BrokerId, lane: PeerLane, _why: &str) {
-        let lost = self.node.peers.forget(peer, lane);
-        if let Some(controller) = self.control.controller_mut() {
-            controller.sessions.on_lost(now, peer);
-        }
-        match (lane, lost) {
-            // The quorum draws conclusions from the loss of an idle connection, too.
-            (PeerLane::Quorum, _) => self.on_quorum_lost(now, peer, QuorumLane::Election),
-            (PeerLane::Metadata, _) => self.on_quorum_lost(now, peer, QuorumLane::Fetch),
-            (_, Some(purpose)) => self.take_loss(now, peer, purpose),
-            (_, None) => {}
-        }
-        self.changed += 1;
-        self.after_verb(now);
-    }
-
-    /// Gives up what takes too long.
-    pub(super) fn give_up_overdue(&mut self, now: Time) {
-        for (to, lane) in self.node.peers.overdue(now) {
-            if to == self.node.config.id {
-                self.stop_asking_itself(now, lane)
-            } else {
-                self.node.effects.push(Effect::Hangup { to, lane })
-            }
-            self.lose_lane(now, to, lane);
-        }
-    }
-
-    /// Tells whoever asked on a lane that no answer will come.
-    pub(super) fn lose_lane(&mut self, now: Time, peer: BrokerId, lane: PeerLane) {
-        if let Some(purpose) = self.node.peers.forget(peer, lane) {
-            self.take_loss(now, peer, purpose);
-        }
-    }
-
-    fn take_answer(&mut self, now: Time, from: BrokerId, told: Told) {
-        match told.purpose {
-            Purpose::Vote
-            | Purpose::Begin
-            | Purpose::End
-            | Purpose::Metadata
-            | Purpose::Snapshot => {
-                self.on_quorum_answer(now, from, told);
-            }
-            Purpose::Register => self.on_register_answer(now, told),
-            Purpose::Heartbeat => self.control.on_heartbeat_answer(&mut self.node, now, told),
-            Purpose::Alter(proposals) => {
-                self.replicas
-                    .on_alter_answer(now, &proposals, told.version, told.body);
-            }
-            Purpose::Lost(replicas) => self.replicas.on_lost_told(now, &replicas),
-            Purpose::ProducerIds => self.on_producer_ids_answer(now, told),
-            Purpose::Replicate => self
-                .replicas
-                .on_replica_answer(&mut self.node, now, from, told),
-            Purpose::Markers(markers) => {
-                self.on_markers_answer(now, &markers, told.version, told.body);
-            }
-            Purpose::DescribeProducers => self.on_producers_described(now, from, told.body),
-            Purpose::Join(connections) => {
-                self.on_join_answer(now, &connections, told.version, told.body);
-            }
-            Purpose::Forward(forward) => {
-                self.on_forward_answer(now, *forward, told.version, told.body)
-            }
-        }
-    }
-
-    fn take_loss(&mut self, now: Time, peer: BrokerId, purpose: Purpose) {
-        match purpose {
-            Purpose::Vote | Purpose::Begin | Purpose::End => {
-                self.on_quorum_lost(now, peer, QuorumLane::Election);
-            }
-            Purpose::Metadata | Purpose::Snapshot => {
-                self.on_quorum_lost(now, peer, QuorumLane::Fetch)
-            }
-            Purpose::Register | Purpose::Heartbeat => self.control.on_control_lost(now),
-            Purpose::Alter(proposals) => self.replicas.on_alter_lost(now, &proposals),
-            Purpose::Lost(replicas) => self.replicas.on_lost_told(now, &replicas),
-            Purpose::ProducerIds => self.control.on_producer_ids_lost(now),
-            Purpose::Replicate => self.replicas.on_replica_lost(now, peer),
-            Purpose::Markers(markers) => self.on_markers_lost(now, &markers),
-            Purpose::DescribeProducers => self.transactions.markers_due = true,
-            Purpose::Join(connections) => self.on_join_lost(now, &connections),
-            Purpose::Forward(forward) => self.on_forward_lost(now, *forward),
-        }
     }
 }

@@ -3,52 +3,38 @@
 
 use std::collections::BTreeMap;
 
+use crate::api::delete_records::time_deletion_out;
+use crate::api::produce_acks::time_produce_out;
+use crate::api::write_txn_markers::time_markers_out;
+use crate::control::{Control, metadata_log};
+use crate::control_steps::quorum_log::{end_metadata_poll, with_quorum};
+use crate::control_steps::registration::control_wakeup;
+use crate::coordinator_steps::groups::tick_groups;
+use crate::coordinator_steps::transactions::tick_transactions;
+use crate::coordinator_steps::waits::time_group_out;
+use crate::dispatch::answer_later;
+use crate::effect::Effect;
+use crate::parked::Waiting;
+use crate::peer_responses::give_up_overdue;
+use crate::replicas::upkeep::UPKEEP_INTERVAL_MS;
+use crate::replicas::{News, Replicas};
+use crate::responses::{answer_late, close, forget_connection};
+use crate::settle::after_verb;
+use crate::state::Broker;
+use crate::timers::IDLE_INTERVAL_MS;
 use klar_base::ids::{Offset, Time};
 use klar_inspect::amounts::counted;
 use klar_inspect::{Durability, EventKind};
 
-use super::Broker;
-use super::control::metadata_log;
-use super::effect::Effect;
-use super::parked::Waiting;
-use super::replicas::News;
-use super::replicas::upkeep::UPKEEP_INTERVAL_MS;
-
-/// Milliseconds between two looks for idle connections.
-const IDLE_INTERVAL_MS: i64 = 10_000;
-
-/// When the next of each is due.
-#[derive(Debug)]
-pub(super) struct Timers {
-    upkeep: Time,
-    idle: Time,
-    recovery_points: Time,
-    /// Bytes had been appended when recovery points were last written.
-    points_at_bytes: u64,
-}
-
-impl Timers {
-    /// `number`: a broker configuration's value.
-    pub fn new(now: Time, number: impl Fn(&'static str) -> i64) -> Timers {
-        let checkpoint_ms = number("log.flush.offset.checkpoint.interval.ms");
-        Timers {
-            upkeep: now.plus_ms(UPKEEP_INTERVAL_MS),
-            idle: now.plus_ms(IDLE_INTERVAL_MS),
-            recovery_points: now.plus_ms(checkpoint_ms),
-            points_at_bytes: 0,
-        }
-    }
-}
-
 impl Broker {
     /// Does what is due. Call it when [`Broker::next_wakeup`] has come; earlier does no harm.
     pub fn on_tick(&mut self, now: Time) {
-        self.end_waits(now);
-        self.with_quorum(now, |quorum, log| quorum.on_tick(now, log));
-        self.give_up_overdue(now);
+        end_waits(self, now);
+        with_quorum(self, now, |quorum, log| quorum.on_tick(now, log));
+        give_up_overdue(self, now);
         let before = self.node.effects.len();
-        self.tick_groups(now);
-        self.tick_transactions(now);
+        tick_groups(self, now);
+        tick_transactions(self, now);
         if self.timers.upkeep <= now {
             self.timers.upkeep = now.plus_ms(UPKEEP_INTERVAL_MS);
             let may_delete = !self.control.metadata_may_be_lost(&self.node);
@@ -56,14 +42,14 @@ impl Broker {
         }
         if self.timers.idle <= now {
             self.timers.idle = now.plus_ms(IDLE_INTERVAL_MS);
-            self.close_idle(now);
+            close_idle(self, now);
         }
         if self.timers.recovery_points <= now {
             let interval_ms = self.node.number("log.flush.offset.checkpoint.interval.ms");
             self.timers.recovery_points = now.plus_ms(interval_ms);
-            self.write_recovery_points();
+            write_recovery_points(self);
         }
-        self.after_verb(now);
+        after_verb(self, now);
         if self.node.effects.len() > before {
             self.changed += 1;
         }
@@ -80,29 +66,6 @@ impl Broker {
         self.joining.postpone_deadlines(stalled_us);
     }
 
-    /// Ends the waits whose time is over.
-    fn end_waits(&mut self, now: Time) {
-        for connection in self.parked.due(now) {
-            match self.parked.get(connection) {
-                Some(Waiting::Fetch(_)) => {
-                    self.replicas.news.woken.insert(connection);
-                }
-                Some(Waiting::Metadata(_)) => self.end_metadata_poll(connection),
-                Some(Waiting::Produce(_)) => self.time_produce_out(connection),
-                Some(Waiting::Markers(_)) => self.time_markers_out(connection),
-                Some(Waiting::Deletion(_)) => self.time_deletion_out(connection),
-                Some(Waiting::ProducerId(_)) => {
-                    let why = "the controller gave no producer ids in time";
-                    self.close(now, connection, why.to_owned());
-                }
-                Some(Waiting::Spreading(_)) => self.answer_late(connection),
-                Some(Waiting::Group(_)) => self.time_group_out(now, connection),
-                Some(Waiting::Later(_)) => self.answer_later(now, connection, false),
-                Some(Waiting::Committed(_) | Waiting::Forwarded | Waiting::Joining(_)) | None => {}
-            }
-        }
-    }
-
     /// When to call [`Broker::on_tick`] next; `None` when only input changes anything.
     pub fn next_wakeup(&self) -> Option<Time> {
         let upkeep = (!self.replicas.topics.is_empty()).then_some(self.timers.upkeep);
@@ -112,14 +75,14 @@ impl Broker {
             self.parked.next_deadline(),
             self.replicas.flushes.next_wakeup(),
             self.control.snapshot_due(),
-            self.groups_wakeup(),
-            self.transactions_wakeup(),
+            self.groups.groups_wakeup(),
+            self.transactions.transactions_wakeup(),
             self.joining.next_wakeup(),
             self.control.quorum.next_wakeup(),
             self.node.peers.next_deadline(),
             self.control.controller_wakeup(),
             self.control.startup_deadline(),
-            self.control_wakeup(),
+            control_wakeup(self),
             self.replicas.next_wakeup(&self.node),
             self.control.forwards_wakeup(),
             upkeep,
@@ -127,48 +90,6 @@ impl Broker {
             points,
         ];
         wakeups.into_iter().flatten().min()
-    }
-
-    fn close_idle(&mut self, now: Time) {
-        let idle_ms = self.node.number("connections.max.idle.ms");
-        if idle_ms < 0 {
-            return;
-        }
-        for id in self.connections.silent_since(now.plus_ms(-idle_ms)) {
-            if !self.parked.holds(id) {
-                let why = format!("connections.max.idle.ms = {idle_ms} passed");
-                self.forget_connection(now, id, &why);
-                self.node.effects.push(Effect::Close { to: id, why });
-            }
-        }
-    }
-
-    /// Remembers what is synced, so that a crash makes the next start check less.
-    fn write_recovery_points(&mut self) {
-        let moved = self.totals.bytes_in != self.timers.points_at_bytes;
-        if self.node.config.durability == Durability::Memory || !moved {
-            return;
-        }
-        self.timers.points_at_bytes = self.totals.bytes_in;
-        let points = self.recovery_points();
-        let node = &mut self.node;
-        match node.dir.begin_recovery_points(&mut *node.disk, points) {
-            Ok(files) => {
-                let token = self.replicas.flushes.begin_checkpoint();
-                node.effects.push(Effect::Flush { token, files });
-            }
-            Err(error) => node.note(EventKind::StorageFailed {
-                path: node.config.data_dir.display().to_string(),
-                cause: error.to_string(),
-            }),
-        }
-    }
-
-    fn recovery_points(&self) -> BTreeMap<String, Offset> {
-        let mut points = self.replicas.recovery_points();
-        let metadata = self.control.metadata_log.log().recovery_point();
-        points.insert(metadata_log::DIR.to_owned(), metadata);
-        points
     }
 
     /// Applies retention at once, to one topic or to all, without waiting for `log.retention.check.interval.ms`.
@@ -182,7 +103,7 @@ impl Broker {
         let node = &mut self.node;
         let bytes = self.replicas.retain_now(node, now, topic, may_delete);
         self.changed += 1;
-        self.after_verb(now);
+        after_verb(self, now);
         bytes
     }
 
@@ -190,7 +111,7 @@ impl Broker {
     /// end in time, the syncs under way ([`Broker::end_syncs`]); effects drained afterwards are still to be carried out.
     pub fn stop_clean(&mut self, now: Time) {
         // The other voters learn at once that this broker does not lead any more.
-        self.with_quorum(now, |quorum, log| quorum.resign(now, log));
+        with_quorum(self, now, |quorum, log| quorum.resign(now, log));
         self.replicas.flushes.forget();
         let mut states = BTreeMap::new();
         let mut failed = None;
@@ -202,14 +123,22 @@ impl Broker {
         {
             Ok(state) => {
                 states.insert(metadata_log::DIR.to_owned(), state);
-                self.delete_what_is_synced();
+                let recovery_point = self.control.metadata_log.log().recovery_point();
+                self.replicas
+                    .deletions
+                    .delete_what_is_synced(&mut self.node, recovery_point);
             }
             Err(error) => failed = Some(error.to_string()),
         }
         let failed = self
             .replicas
             .close_clean(&mut self.node, &mut states, failed);
-        let failed = failed.or_else(|| self.save_epoch_recovery().err());
+        let has_joined = self.control.has_joined();
+        let failed = failed.or_else(|| {
+            self.transactions
+                .save_epoch_recovery(&mut self.node, has_joined)
+                .err()
+        });
         let marked = match failed {
             None => self
                 .node
@@ -217,7 +146,7 @@ impl Broker {
                 .write_clean_stop(&mut *self.node.disk, &states)
                 .map_err(|error| error.to_string()),
             Some(why) => {
-                let points = self.recovery_points();
+                let points = recovery_points(&self.control, &self.replicas);
                 let written = self
                     .node
                     .dir
@@ -234,4 +163,69 @@ impl Broker {
         self.replicas.news = News::default();
         self.changed += 1;
     }
+}
+
+/// Ends the waits whose time is over.
+fn end_waits(broker: &mut Broker, now: Time) {
+    for connection in broker.parked.due(now) {
+        match broker.parked.get(connection) {
+            Some(Waiting::Fetch(_)) => {
+                broker.replicas.news.woken.insert(connection);
+            }
+            Some(Waiting::Metadata(_)) => end_metadata_poll(broker, connection),
+            Some(Waiting::Produce(_)) => time_produce_out(broker, connection),
+            Some(Waiting::Markers(_)) => time_markers_out(broker, connection),
+            Some(Waiting::Deletion(_)) => time_deletion_out(broker, connection),
+            Some(Waiting::ProducerId(_)) => {
+                let why = "the controller gave no producer ids in time";
+                close(broker, now, connection, why.to_owned());
+            }
+            Some(Waiting::Spreading(_)) => answer_late(broker, connection),
+            Some(Waiting::Group(_)) => time_group_out(broker, now, connection),
+            Some(Waiting::Later(_)) => answer_later(broker, now, connection, false),
+            Some(Waiting::Committed(_) | Waiting::Forwarded | Waiting::Joining(_)) | None => {}
+        }
+    }
+}
+
+fn close_idle(broker: &mut Broker, now: Time) {
+    let idle_ms = broker.node.number("connections.max.idle.ms");
+    if idle_ms < 0 {
+        return;
+    }
+    for id in broker.connections.silent_since(now.plus_ms(-idle_ms)) {
+        if !broker.parked.holds(id) {
+            let why = format!("connections.max.idle.ms = {idle_ms} passed");
+            forget_connection(broker, now, id, &why);
+            broker.node.effects.push(Effect::Close { to: id, why });
+        }
+    }
+}
+
+/// Remembers what is synced, so that a crash makes the next start check less.
+fn write_recovery_points(broker: &mut Broker) {
+    let moved = broker.totals.bytes_in != broker.timers.points_at_bytes;
+    if broker.node.config.durability == Durability::Memory || !moved {
+        return;
+    }
+    broker.timers.points_at_bytes = broker.totals.bytes_in;
+    let points = recovery_points(&broker.control, &broker.replicas);
+    let node = &mut broker.node;
+    match node.dir.begin_recovery_points(&mut *node.disk, points) {
+        Ok(files) => {
+            let token = broker.replicas.flushes.begin_checkpoint();
+            node.effects.push(Effect::Flush { token, files });
+        }
+        Err(error) => node.note(EventKind::StorageFailed {
+            path: node.config.data_dir.display().to_string(),
+            cause: error.to_string(),
+        }),
+    }
+}
+
+fn recovery_points(control: &Control, replicas: &Replicas) -> BTreeMap<String, Offset> {
+    let mut points = replicas.recovery_points();
+    let metadata = control.metadata_log.log().recovery_point();
+    points.insert(metadata_log::DIR.to_owned(), metadata);
+    points
 }

@@ -3,15 +3,14 @@
 //!
 //! Differs from Apache Kafka: there is no authorizer to configure.
 
+use crate::request::{Answer, Answered, Asked, check_entries};
+use crate::state::Broker;
 use klar_wire::messages::create_acls::{AclCreationResult, CreateAclsRequest, CreateAclsResponse};
 use klar_wire::messages::delete_acls::{
     DeleteAclsFilterResult, DeleteAclsRequest, DeleteAclsResponse,
 };
 use klar_wire::messages::describe_acls::{DescribeAclsRequest, DescribeAclsResponse};
 use klar_wire::{ErrorCode, Reader};
-
-use super::super::Broker;
-use super::super::dispatch::{Answer, Answered, Asked, check_entries};
 
 pub(super) fn answer_describe(_: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     DescribeAclsRequest::decode(reader, asked.version)?;

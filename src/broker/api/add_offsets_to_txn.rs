@@ -4,16 +4,18 @@
 //!
 //! Differs from Apache Kafka: in nothing.
 
+use crate::coordinator_steps::internal_topics::make_internal_topic;
+use crate::coordinator_steps::transactions::on_transaction;
+use crate::coordinator_steps::waits::answer_once_committed;
+use crate::coordinators::finding::GROUPS;
+use crate::coordinators::transaction_answers::{TransactionAnswer, code_in};
+use crate::request::{Answer, Answered, Asked};
+use crate::state::Broker;
 use klar_base::ids::{ProducerEpoch, ProducerId};
 use klar_state::group::partition_of;
 use klar_state::txn::{Partitions, Producer};
 use klar_wire::messages::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 use klar_wire::{ErrorCode, Reader};
-
-use super::super::Broker;
-use super::super::coordinators::finding::GROUPS;
-use super::super::coordinators::transaction_answers::{TransactionAnswer, code_in};
-use super::super::dispatch::{Answer, Answered, Asked};
 
 /// First version that knows PRODUCER_FENCED.
 const KNOWS_FENCED: i16 = 2;
@@ -21,7 +23,7 @@ const KNOWS_FENCED: i16 = 2;
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = AddOffsetsToTxnRequest::decode(reader, asked.version)?;
     // A producer may be the first to need a group's coordinator.
-    broker.make_internal_topic(asked, &GROUPS);
+    make_internal_topic(broker, asked, &GROUPS);
     let (id, group) = (&request.transactional_id, &request.group_id);
     let topic = broker.node.image.topic_named(GROUPS.name);
     let added = match topic.map(|topic| topic.partitions.len()) {
@@ -34,7 +36,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
                 id: ProducerId(request.producer_id),
                 epoch: ProducerEpoch(request.producer_epoch),
             };
-            broker.on_transaction(asked, id, |shard, turn, caller| {
+            on_transaction(broker, asked, id, |shard, turn, caller| {
                 shard.add(turn, caller, (id, producer), &partitions, 0)
             })
         }
@@ -46,6 +48,11 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
         error_code: code_in(asked.version, KNOWS_FENCED, &added),
         ..AddOffsetsToTxnResponse::default()
     };
-    broker.answer_once_committed(asked, TransactionAnswer::AddOffsets(response), gates);
+    answer_once_committed(
+        broker,
+        asked,
+        TransactionAnswer::AddOffsets(response),
+        gates,
+    );
     Ok(Answer::Parked)
 }

@@ -6,6 +6,12 @@
 //!
 //! Differs from Apache Kafka: a transaction has at most 10,000 partitions.
 
+use crate::coordinator_steps::transactions::on_transaction;
+use crate::coordinator_steps::waits::answer_once_committed;
+use crate::coordinators::transaction_answers::{TransactionAnswer, code_in};
+use crate::coordinators::transactions::{BATCHED, Outcome};
+use crate::request::{Answer, Answered, Asked, check_lists};
+use crate::state::Broker;
 use klar_base::ids::{PartitionIndex, ProducerEpoch, ProducerId};
 use klar_state::metadata::Image;
 use klar_state::metadata::decide::is_internal;
@@ -17,13 +23,6 @@ use klar_wire::messages::add_partitions_to_txn::{
 };
 use klar_wire::{ErrorCode, Reader};
 
-use super::super::Broker;
-use super::super::coordinators::transaction_answers::{TransactionAnswer, code_in};
-use super::super::coordinators::transactions::Outcome;
-use super::super::dispatch::{Answer, Answered, Asked, check_lists};
-
-/// First version that brokers ask, for several transactions.
-pub(crate) const BATCHED: i16 = 4;
 /// First version that knows PRODUCER_FENCED.
 const KNOWS_FENCED: i16 = 2;
 /// First version that knows TRANSACTION_ABORTABLE.
@@ -36,99 +35,122 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     let topics = topics.chain(&request.v3_and_below_topics);
     check_lists(topics.map(|topic| topic.partitions.len()))?;
     if asked.version >= BATCHED {
-        broker.add_for_brokers(asked, &request.transactions)
+        add_for_brokers(broker, asked, &request.transactions)
     } else {
-        broker.add_for_client(asked, &request)
+        add_for_client(broker, asked, &request)
     }
 }
 
-impl Broker {
-    fn add_for_client(&mut self, asked: &Asked, request: &AddPartitionsToTxnRequest) -> Answered {
-        let topics = &request.v3_and_below_topics;
-        if let Some(results) = refused(&self.node.image, topics, true) {
-            let response = AddPartitionsToTxnResponse {
-                results_by_topic_v3_and_below: results,
-                ..AddPartitionsToTxnResponse::default()
-            };
-            self.answer_once_committed(asked, TransactionAnswer::AddPartitions(response), vec![]);
-            return Ok(Answer::Parked);
-        }
-        let id = &request.v3_and_below_transactional_id;
-        let producer = Producer {
-            id: ProducerId(request.v3_and_below_producer_id),
-            epoch: ProducerEpoch(request.v3_and_below_producer_epoch),
-        };
-        let partitions = partitions_of(topics);
-        let added = self.on_transaction(asked, id, |shard, turn, caller| {
-            shard.add(turn, caller, (id, producer), &partitions, 0)
-        });
-        let Some((added, gates)) = added else {
-            return Ok(Answer::Later);
-        };
-        let code = code_in(asked.version, KNOWS_FENCED, &added);
+fn add_for_client(
+    broker: &mut Broker,
+    asked: &Asked,
+    request: &AddPartitionsToTxnRequest,
+) -> Answered {
+    let topics = &request.v3_and_below_topics;
+    if let Some(results) = refused(&broker.node.image, topics, true) {
         let response = AddPartitionsToTxnResponse {
-            results_by_topic_v3_and_below: results(topics, |_, _| code),
+            results_by_topic_v3_and_below: results,
             ..AddPartitionsToTxnResponse::default()
         };
-        self.answer_once_committed(asked, TransactionAnswer::AddPartitions(response), gates);
-        Ok(Answer::Parked)
+        answer_once_committed(
+            broker,
+            asked,
+            TransactionAnswer::AddPartitions(response),
+            vec![],
+        );
+        return Ok(Answer::Parked);
     }
+    let id = &request.v3_and_below_transactional_id;
+    let producer = Producer {
+        id: ProducerId(request.v3_and_below_producer_id),
+        epoch: ProducerEpoch(request.v3_and_below_producer_epoch),
+    };
+    let partitions = partitions_of(topics);
+    let added = on_transaction(broker, asked, id, |shard, turn, caller| {
+        shard.add(turn, caller, (id, producer), &partitions, 0)
+    });
+    let Some((added, gates)) = added else {
+        return Ok(Answer::Later);
+    };
+    let code = code_in(asked.version, KNOWS_FENCED, &added);
+    let response = AddPartitionsToTxnResponse {
+        results_by_topic_v3_and_below: results(topics, |_, _| code),
+        ..AddPartitionsToTxnResponse::default()
+    };
+    answer_once_committed(
+        broker,
+        asked,
+        TransactionAnswer::AddPartitions(response),
+        gates,
+    );
+    Ok(Answer::Parked)
+}
 
-    fn add_for_brokers(
-        &mut self,
-        asked: &Asked,
-        transactions: &[AddPartitionsToTxnTransaction],
-    ) -> Answered {
-        let (mut response, mut all_gates) = (AddPartitionsToTxnResponse::default(), Vec::new());
-        for (place, one) in transactions.iter().enumerate() {
-            let topic_results = match refused(&self.node.image, &one.topics, false) {
-                Some(results) => results,
-                None => {
-                    let judged = if one.verify_only {
-                        self.verify_partitions(asked, place, one)
-                    } else {
-                        self.add_partitions(asked, one)
-                    };
-                    let Some((results, gates)) = judged else {
-                        return Ok(Answer::Later);
-                    };
-                    let gates = gates.into_iter();
-                    all_gates.extend(gates.map(|gate| gate.about(place)));
-                    results.unwrap_or_else(|error| results_of(asked, &one.topics, error))
-                }
-            };
-            response
-                .results_by_transaction
-                .push(AddPartitionsToTxnResult {
-                    transactional_id: one.transactional_id.clone(),
-                    topic_results,
-                });
-        }
-        self.answer_once_committed(asked, TransactionAnswer::AddPartitions(response), all_gates);
-        Ok(Answer::Parked)
+fn add_for_brokers(
+    broker: &mut Broker,
+    asked: &Asked,
+    transactions: &[AddPartitionsToTxnTransaction],
+) -> Answered {
+    let (mut response, mut all_gates) = (AddPartitionsToTxnResponse::default(), Vec::new());
+    for (place, one) in transactions.iter().enumerate() {
+        let topic_results = match refused(&broker.node.image, &one.topics, false) {
+            Some(results) => results,
+            None => {
+                let judged = if one.verify_only {
+                    verify_partitions(broker, asked, place, one)
+                } else {
+                    add_partitions(broker, asked, one)
+                };
+                let Some((results, gates)) = judged else {
+                    return Ok(Answer::Later);
+                };
+                let gates = gates.into_iter();
+                all_gates.extend(gates.map(|gate| gate.about(place)));
+                results.unwrap_or_else(|error| results_of(asked, &one.topics, error))
+            }
+        };
+        response
+            .results_by_transaction
+            .push(AddPartitionsToTxnResult {
+                transactional_id: one.transactional_id.clone(),
+                topic_results,
+            });
     }
+    answer_once_committed(
+        broker,
+        asked,
+        TransactionAnswer::AddPartitions(response),
+        all_gates,
+    );
+    Ok(Answer::Parked)
+}
 
-    fn add_partitions(
-        &mut self,
-        asked: &Asked,
-        one: &AddPartitionsToTxnTransaction,
-    ) -> Option<Outcome<Vec<AddPartitionsToTxnTopicResult>>> {
-        let (id, partitions) = (&one.transactional_id, partitions_of(&one.topics));
-        self.on_transaction(asked, id, |shard, turn, caller| {
-            let by = (id.as_str(), producer_of(one));
-            shard.add(turn, caller, by, &partitions, BUMPS_EPOCHS)?;
-            Ok(results(&one.topics, |_, _| 0))
-        })
-    }
+fn add_partitions(
+    broker: &mut Broker,
+    asked: &Asked,
+    one: &AddPartitionsToTxnTransaction,
+) -> Option<Outcome<Vec<AddPartitionsToTxnTopicResult>>> {
+    let (id, partitions) = (&one.transactional_id, partitions_of(&one.topics));
+    on_transaction(broker, asked, id, |shard, turn, caller| {
+        let by = (id.as_str(), producer_of(one));
+        shard.add(turn, caller, by, &partitions, BUMPS_EPOCHS)?;
+        Ok(results(&one.topics, |_, _| 0))
+    })
+}
 
-    fn verify_partitions(
-        &self,
-        asked: &Asked,
-        place: usize,
-        one: &AddPartitionsToTxnTransaction,
-    ) -> Option<Outcome<Vec<AddPartitionsToTxnTopicResult>>> {
-        let id = one.transactional_id.as_str();
-        self.read_transaction(asked, (id, place), |shard| {
+fn verify_partitions(
+    broker: &Broker,
+    asked: &Asked,
+    place: usize,
+    one: &AddPartitionsToTxnTransaction,
+) -> Option<Outcome<Vec<AddPartitionsToTxnTopicResult>>> {
+    let id = one.transactional_id.as_str();
+    broker.transactions.read_transaction(
+        &broker.node,
+        &broker.replicas,
+        asked,
+        (id, place),
+        |shard| {
             let open = shard.open_to(id, producer_of(one))?;
             Ok(results(&one.topics, |topic, index| {
                 if open.writes_to(topic, index) {
@@ -137,8 +159,8 @@ impl Broker {
                     abortable(asked.version).code()
                 }
             }))
-        })
-    }
+        },
+    )
 }
 
 fn producer_of(one: &AddPartitionsToTxnTransaction) -> Producer {

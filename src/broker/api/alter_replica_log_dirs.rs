@@ -7,14 +7,15 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use crate::node::Node;
+use crate::replicas::Replicas;
+use crate::request::{Answer, Answered, Asked, check_lists};
+use crate::state::Broker;
 use klar_wire::messages::alter_replica_log_dirs::{
     AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult, AlterReplicaLogDirsRequest,
     AlterReplicaLogDirsResponse,
 };
 use klar_wire::{ErrorCode, Reader};
-
-use super::super::Broker;
-use super::super::dispatch::{Answer, Answered, Asked, check_lists};
 
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = AlterReplicaLogDirsRequest::decode(reader, asked.version)?;
@@ -28,7 +29,9 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
             for index in topic.partitions {
                 let error = match is_here {
                     false => ErrorCode::LogDirNotFound,
-                    true if broker.hosts(&topic.name, index) => ErrorCode::None,
+                    true if hosts(&broker.node, &broker.replicas, &topic.name, index) => {
+                        ErrorCode::None
+                    }
                     true => ErrorCode::UnknownTopicOrPartition,
                 };
                 let results = topics.entry(topic.name.clone()).or_default();
@@ -54,13 +57,11 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     Ok(Answer::Reply(parts))
 }
 
-impl Broker {
-    fn hosts(&self, topic: &str, index: i32) -> bool {
-        let topic = self.node.image.topic_named(topic);
-        let hosted = topic.and_then(|topic| self.replicas.topics.get(&topic.id));
-        let partition = usize::try_from(index)
-            .ok()
-            .and_then(|index| hosted?.partitions.get(index));
-        partition.is_some_and(|partition| partition.log.is_some())
-    }
+fn hosts(node: &Node, replicas: &Replicas, topic: &str, index: i32) -> bool {
+    let topic = node.image.topic_named(topic);
+    let hosted = topic.and_then(|topic| replicas.topics.get(&topic.id));
+    let partition = usize::try_from(index)
+        .ok()
+        .and_then(|index| hosted?.partitions.get(index));
+    partition.is_some_and(|partition| partition.log.is_some())
 }

@@ -6,13 +6,12 @@
 //! Differs from Apache Kafka: it advertises the feature levels that clients choose by, although klar does not answer
 //! requests for share groups and streams groups.
 
+use super::answered_apis;
+use crate::request::{Answer, Answered, Asked};
+use crate::state::Broker;
 use klar_wire::apis::{self, Api};
 use klar_wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use klar_wire::{ErrorCode, Reader};
-
-use super::super::Broker;
-use super::super::dispatch::{Answer, Answered, Asked};
-use super::answered_apis;
 
 /// First version that names the client's library.
 const NAMES_SOFTWARE: i16 = 3;

@@ -5,6 +5,15 @@
 //! Differs from Apache Kafka: features and log directories are ignored; a broker whose connection is lost has only a
 //! third of its session timeout left to send a heartbeat.
 
+use crate::control::Control;
+use crate::control::controller::NotDone;
+use crate::control::error_codes::code_of;
+use crate::control_steps::controller::commit;
+use crate::control_steps::producer_ids::producers_in_logs;
+use crate::control_steps::registration::{decide_heartbeat, decide_registration};
+use crate::node::Node;
+use crate::request::{Answer, Answered, Asked, check_entries};
+use crate::state::Broker;
 use klar_base::ids::{BrokerEpoch, BrokerId, IncarnationId, Offset};
 use klar_state::metadata::Endpoint;
 use klar_state::metadata::decide::{
@@ -18,11 +27,6 @@ use klar_wire::messages::broker_registration::{
     BrokerRegistrationRequest, BrokerRegistrationResponse,
 };
 use klar_wire::{ErrorCode, Reader};
-
-use super::super::Broker;
-use super::super::control::controller::NotDone;
-use super::super::dispatch::{Answer, Answered, Asked, check_entries};
-use super::code_of;
 
 pub(super) fn answer_registration(
     broker: &mut Broker,
@@ -48,8 +52,8 @@ pub(super) fn answer_registration(
             rack: request.rack,
             previous_epoch: BrokerEpoch(request.previous_broker_epoch),
         };
-        let another = broker.check_is_another(new.id);
-        match another.and_then(|()| broker.decide_registration(asked.now, &new)) {
+        let another = check_is_another(&broker.node, new.id);
+        match another.and_then(|()| decide_registration(broker, asked.now, &new)) {
             Ok(epoch) => response.broker_epoch = epoch.0,
             Err(not_done) => response.error_code = asked.code(code_of(&not_done).0),
         }
@@ -71,8 +75,8 @@ pub(super) fn answer_heartbeat(
         want_fence: request.want_fence,
         want_shut_down: request.want_shut_down,
     };
-    let another = broker.check_is_another(beat.broker);
-    let response = match another.and_then(|()| broker.decide_heartbeat(asked.now, &beat)) {
+    let another = check_is_another(&broker.node, beat.broker);
+    let response = match another.and_then(|()| decide_heartbeat(broker, asked.now, &beat)) {
         Ok(decided) => {
             if let Some(controller) = broker.control.controller_mut() {
                 controller.sessions.on_heard(beat.broker, asked.connection);
@@ -99,7 +103,7 @@ pub(super) fn answer_producer_ids(
     reader: &mut Reader,
 ) -> Answered {
     let request = AllocateProducerIdsRequest::decode(reader, asked.version)?;
-    let response = match broker.allocate_producer_ids(asked, &request) {
+    let response = match allocate_producer_ids(broker, asked, &request) {
         Ok(block) => AllocateProducerIdsResponse {
             producer_id_start: block.start,
             producer_id_len: i32::try_from(block.end - block.start).unwrap_or(0),
@@ -114,45 +118,48 @@ pub(super) fn answer_producer_ids(
     Ok(Answer::Reply(parts))
 }
 
-impl Broker {
-    /// Refuses a broker that uses this one's number: this one registers and beats without a connection.
-    fn check_is_another(&self, from: BrokerId) -> Result<(), NotDone> {
-        if from == self.id() {
-            Err(Refusal::DuplicateBrokerRegistration(from).into())
-        } else {
-            Ok(())
-        }
+/// Refuses a broker that uses this one's number: this one registers and beats without a connection.
+fn check_is_another(node: &Node, from: BrokerId) -> Result<(), NotDone> {
+    if from == node.config.id {
+        Err(Refusal::DuplicateBrokerRegistration(from).into())
+    } else {
+        Ok(())
     }
+}
 
-    /// Refuses what a broker asks of its controller, unless this is it and knows the broker by this epoch.
-    pub(super) fn check_asked_as_controller(
-        &self,
-        from: BrokerId,
-        epoch: BrokerEpoch,
-    ) -> Result<(), Refusal> {
-        if self.control.is_controller() {
-            check_broker_epoch(self.control.facts(&self.node), from, epoch)
-        } else {
-            Err(Refusal::NotController)
-        }
+/// Refuses what a broker asks of its controller, unless this is it and knows the broker by this epoch.
+pub(super) fn check_asked_as_controller(
+    node: &Node,
+    control: &Control,
+    from: BrokerId,
+    epoch: BrokerEpoch,
+) -> Result<(), Refusal> {
+    if control.is_controller() {
+        check_broker_epoch(control.facts(node), from, epoch)
+    } else {
+        Err(Refusal::NotController)
     }
+}
 
-    fn allocate_producer_ids(
-        &mut self,
-        asked: &Asked,
-        request: &AllocateProducerIdsRequest,
-    ) -> Result<std::ops::Range<i64>, NotDone> {
-        let id = BrokerId(request.broker_id);
-        check_broker_epoch(
-            self.control.facts(&self.node),
-            id,
-            BrokerEpoch(request.broker_epoch),
-        )?;
-        let block = next_producer_ids(self.control.facts(&self.node), id, self.producers_in_logs());
-        let Some((block, record)) = block else {
-            return Err(NotDone::NotWritten("all producer ids are gone".to_owned()));
-        };
-        self.commit(asked.now, &[record], "a broker needs producer ids")?;
-        Ok(block)
-    }
+fn allocate_producer_ids(
+    broker: &mut Broker,
+    asked: &Asked,
+    request: &AllocateProducerIdsRequest,
+) -> Result<std::ops::Range<i64>, NotDone> {
+    let id = BrokerId(request.broker_id);
+    check_broker_epoch(
+        broker.control.facts(&broker.node),
+        id,
+        BrokerEpoch(request.broker_epoch),
+    )?;
+    let block = next_producer_ids(
+        broker.control.facts(&broker.node),
+        id,
+        producers_in_logs(&broker.replicas, &broker.transactions),
+    );
+    let Some((block, record)) = block else {
+        return Err(NotDone::NotWritten("all producer ids are gone".to_owned()));
+    };
+    commit(broker, asked.now, &[record], "a broker needs producer ids")?;
+    Ok(block)
 }

@@ -5,19 +5,19 @@
 
 use std::collections::BTreeSet;
 
+use crate::control::controller::NotDone;
+use crate::control::error_codes::code_of;
+use crate::control_steps::controller::commit;
+use crate::request::{Answer, Answered, Asked, check_lists};
+use crate::state::Broker;
 use klar_state::metadata::QuotaEntity;
 use klar_state::metadata::decide::{QUOTA_ENTITIES, Refusal, alter_quotas};
+use klar_wire::messages::alter_client_quotas;
 use klar_wire::messages::describe_client_quotas::{
-    ComponentData, DescribeClientQuotasRequest, DescribeClientQuotasResponse, EntityData,
+    self, ComponentData, DescribeClientQuotasRequest, DescribeClientQuotasResponse, EntityData,
     EntryData, ValueData,
 };
-use klar_wire::messages::{alter_client_quotas, describe_client_quotas};
 use klar_wire::{ErrorCode, Reader};
-
-use super::super::Broker;
-use super::super::control::controller::NotDone;
-use super::super::dispatch::{Answer, Answered, Asked, check_lists};
-use super::code_of;
 
 /// What a component of a filter accepts: this name, the default, or any.
 const EXACT: i8 = 0;
@@ -122,7 +122,7 @@ pub(super) fn answer_alter(broker: &mut Broker, asked: &Asked, reader: &mut Read
             .map(|op| (op.key, (!op.remove).then_some(op.value)))
             .collect();
         let done = if entity.len() == entry.entity.len() && seen.insert(entity.clone()) {
-            broker.alter_quotas_asked(asked, &entity, &changes, request.validate_only)
+            alter_quotas_asked(broker, asked, &entity, &changes, request.validate_only)
         } else {
             Err(Refusal::InvalidRequest("Ignoring duplicate entity".to_owned()).into())
         };
@@ -149,19 +149,17 @@ pub(super) fn answer_alter(broker: &mut Broker, asked: &Asked, reader: &mut Read
     Ok(Answer::Reply(parts))
 }
 
-impl Broker {
-    fn alter_quotas_asked(
-        &mut self,
-        asked: &Asked,
-        entity: &QuotaEntity,
-        changes: &[(String, Option<f64>)],
-        validate_only: bool,
-    ) -> Result<(), NotDone> {
-        let records = alter_quotas(self.control.facts(&self.node), entity, changes)?;
-        if validate_only {
-            return Ok(());
-        }
-        let cause = self.connections.who(asked);
-        self.commit(asked.now, &records, &cause)
+fn alter_quotas_asked(
+    broker: &mut Broker,
+    asked: &Asked,
+    entity: &QuotaEntity,
+    changes: &[(String, Option<f64>)],
+    validate_only: bool,
+) -> Result<(), NotDone> {
+    let records = alter_quotas(broker.control.facts(&broker.node), entity, changes)?;
+    if validate_only {
+        return Ok(());
     }
+    let cause = broker.connections.who(asked);
+    commit(broker, asked.now, &records, &cause)
 }

@@ -8,6 +8,13 @@
 
 use std::collections::BTreeMap;
 
+use crate::control::Control;
+use crate::control::controller::NotDone;
+use crate::control::error_codes::code_of;
+use crate::control_steps::controller::commit;
+use crate::node::Node;
+use crate::request::{Answer, Answered, Asked, check_entries};
+use crate::state::Broker;
 use klar_base::ids::BrokerId;
 use klar_state::metadata::decide::{
     ConfigChange, ConfigOp, Refusal, alter_configs, replace_configs,
@@ -15,11 +22,6 @@ use klar_state::metadata::decide::{
 use klar_state::metadata::{Record, Resource};
 use klar_wire::messages::{alter_configs, incremental_alter_configs};
 use klar_wire::{ErrorCode, Reader};
-
-use super::super::Broker;
-use super::super::control::controller::NotDone;
-use super::super::dispatch::{Answer, Answered, Asked, check_entries};
-use super::code_of;
 
 /// What a resource's configurations shall become.
 enum Wish {
@@ -40,7 +42,7 @@ pub(super) fn answer_alter(broker: &mut Broker, asked: &Asked, reader: &mut Read
         let configs = resource.configs.into_iter().map(|c| (c.name, c.value));
         let wish = Ok(Wish::Replace(configs.collect()));
         let (error_code, error_message) =
-            broker.alter_asked(asked, &name, &repeated, wish, request.validate_only);
+            alter_asked(broker, asked, &name, &repeated, wish, request.validate_only);
         response.responses.push(AlterConfigsResourceResponse {
             error_code,
             error_message,
@@ -85,7 +87,7 @@ pub(super) fn answer_incremental(
         let changes = known.clone().and_then(|()| changes.collect());
         let wish = changes.map(Wish::Change);
         let (error_code, error_message) =
-            broker.alter_asked(asked, &name, &repeated, wish, request.validate_only);
+            alter_asked(broker, asked, &name, &repeated, wish, request.validate_only);
         response.responses.push(AlterConfigsResourceResponse {
             error_code,
             error_message,
@@ -118,53 +120,48 @@ fn repeated(names: impl Iterator<Item = (i8, String)>) -> BTreeMap<(i8, String),
     times
 }
 
-impl Broker {
-    fn alter_asked(
-        &mut self,
-        asked: &Asked,
-        resource: &(i8, String),
-        repeated: &BTreeMap<(i8, String), u32>,
-        wish: Result<Wish, Refusal>,
-        validate_only: bool,
-    ) -> (i16, Option<String>) {
-        let done = if repeated.contains_key(resource) {
-            let why = "Each resource must appear at most once.".to_owned();
-            Err(Refusal::InvalidRequest(why).into())
-        } else {
-            wish.and_then(|wish| self.decide_configs(resource, &wish))
-                .map_err(NotDone::from)
-                .and_then(|records| {
-                    if validate_only {
-                        Ok(())
-                    } else {
-                        let cause = self.connections.who(asked);
-                        self.commit(asked.now, &records, &cause)
-                    }
-                })
-        };
-        match done {
-            Ok(()) => (asked.code(ErrorCode::None), None),
-            Err(not_done) => {
-                let (error, why) = code_of(&not_done);
-                (asked.code(error), Some(why))
-            }
+fn alter_asked(
+    broker: &mut Broker,
+    asked: &Asked,
+    resource: &(i8, String),
+    repeated: &BTreeMap<(i8, String), u32>,
+    wish: Result<Wish, Refusal>,
+    validate_only: bool,
+) -> (i16, Option<String>) {
+    let done = if repeated.contains_key(resource) {
+        let why = "Each resource must appear at most once.".to_owned();
+        Err(Refusal::InvalidRequest(why).into())
+    } else {
+        wish.and_then(|wish| decide_configs(&broker.node, &broker.control, resource, &wish))
+            .map_err(NotDone::from)
+            .and_then(|records| {
+                if validate_only {
+                    Ok(())
+                } else {
+                    let cause = broker.connections.who(asked);
+                    commit(broker, asked.now, &records, &cause)
+                }
+            })
+    };
+    match done {
+        Ok(()) => (asked.code(ErrorCode::None), None),
+        Err(not_done) => {
+            let (error, why) = code_of(&not_done);
+            (asked.code(error), Some(why))
         }
     }
+}
 
-    fn decide_configs(
-        &self,
-        (kind, name): &(i8, String),
-        wish: &Wish,
-    ) -> Result<Vec<Record>, Refusal> {
-        let resource = resource_named(*kind, name)?;
-        match wish {
-            Wish::Replace(configs) => {
-                replace_configs(self.control.facts(&self.node), &resource, configs)
-            }
-            Wish::Change(changes) => {
-                alter_configs(self.control.facts(&self.node), &resource, changes)
-            }
-        }
+fn decide_configs(
+    node: &Node,
+    control: &Control,
+    (kind, name): &(i8, String),
+    wish: &Wish,
+) -> Result<Vec<Record>, Refusal> {
+    let resource = resource_named(*kind, name)?;
+    match wish {
+        Wish::Replace(configs) => replace_configs(control.facts(node), &resource, configs),
+        Wish::Change(changes) => alter_configs(control.facts(node), &resource, changes),
     }
 }
 

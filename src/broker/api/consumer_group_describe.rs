@@ -3,6 +3,16 @@
 //! Differs from Apache Kafka: what members own leaves out deleted topics; a request may name 10 groups twice, and
 //! further duplicates get INVALID_REQUEST.
 
+use super::OPERATIONS_NOT_ASKED;
+use super::describe_groups::GROUP_OPERATIONS;
+use crate::coordinator_steps::groups::coordinated;
+use crate::coordinator_steps::waits::answer_once_committed;
+use crate::coordinators::answers::{GroupAnswer, refusal_code};
+use crate::coordinators::groups::{Groups, Named, NotHere};
+use crate::coordinators::waits::Gate;
+use crate::node::Node;
+use crate::request::{Answer, Answered, Asked, check_entries};
+use crate::state::Broker;
 use klar_state::group::{ConsumerGroup, ConsumerMember, GroupKind, Partitions, Refusal, Shard};
 use klar_state::metadata::Image;
 use klar_wire::messages::consumer_group_describe::{
@@ -10,14 +20,6 @@ use klar_wire::messages::consumer_group_describe::{
     Member, TopicPartitions,
 };
 use klar_wire::{ErrorCode, Reader};
-
-use super::super::Broker;
-use super::super::coordinators::answers::{GroupAnswer, refusal_code};
-use super::super::coordinators::groups::{Named, NotHere};
-use super::super::coordinators::waits::Gate;
-use super::super::dispatch::{Answer, Answered, Asked, check_entries};
-use super::OPERATIONS_NOT_ASKED;
-use super::describe_groups::GROUP_OPERATIONS;
 
 /// What a member speaks.
 const CLASSIC_MEMBER: i8 = 0;
@@ -32,11 +34,11 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     for group_id in request.group_ids {
         let place = response.groups.len();
         let here = named.take(group_id.clone()).map_err(NotHere::from);
-        let here = here.and_then(|()| broker.coordinated(asked, &group_id));
+        let here = here.and_then(|()| coordinated(broker, asked, &group_id));
         let told = match here {
             Err(NotHere::Later) => return Ok(Answer::Later),
             Err(NotHere::Refused(refusal)) => Err(refusal),
-            Ok(index) => broker.consumer_described(index, place, &group_id),
+            Ok(index) => consumer_described(&broker.node, &broker.groups, index, place, &group_id),
         };
         let mut group = match told {
             Ok((group, gate)) => {
@@ -58,32 +60,36 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
         group.group_id = group_id;
         response.groups.push(group);
     }
-    broker.answer_once_committed(asked, GroupAnswer::ConsumerDescribe(response), gates);
+    answer_once_committed(
+        broker,
+        asked,
+        GroupAnswer::ConsumerDescribe(response),
+        gates,
+    );
     Ok(Answer::Parked)
 }
 
-impl Broker {
-    fn consumer_described(
-        &self,
-        index: i32,
-        place: usize,
-        name: &str,
-    ) -> Result<(DescribedGroup, Gate), Refusal> {
-        self.read_shard(index, place, |shard| {
-            let not_found = |why: String| DescribedGroup {
-                error_code: ErrorCode::GroupIdNotFound.code(),
-                error_message: Some(why),
-                ..DescribedGroup::default()
-            };
-            match shard.groups().get(name).map(|group| group.kind()) {
-                Some(GroupKind::Consumer(group)) => described(shard, &self.node.image, group),
-                Some(GroupKind::Classic(_)) => {
-                    not_found(format!("Group {name} is not a consumer group."))
-                }
-                None => not_found(format!("Group {name} not found.")),
+fn consumer_described(
+    node: &Node,
+    groups: &Groups,
+    index: i32,
+    place: usize,
+    name: &str,
+) -> Result<(DescribedGroup, Gate), Refusal> {
+    groups.read_shard(index, place, |shard| {
+        let not_found = |why: String| DescribedGroup {
+            error_code: ErrorCode::GroupIdNotFound.code(),
+            error_message: Some(why),
+            ..DescribedGroup::default()
+        };
+        match shard.groups().get(name).map(|group| group.kind()) {
+            Some(GroupKind::Consumer(group)) => described(shard, &node.image, group),
+            Some(GroupKind::Classic(_)) => {
+                not_found(format!("Group {name} is not a consumer group."))
             }
-        })
-    }
+            None => not_found(format!("Group {name} not found.")),
+        }
+    })
 }
 
 fn described(shard: &Shard, image: &Image, group: &ConsumerGroup) -> DescribedGroup {

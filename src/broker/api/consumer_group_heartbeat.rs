@@ -10,16 +10,17 @@
 //! them. The metadata of all members of a group takes at most 8 MiB (GROUP_MAX_SIZE_REACHED). Of assignors with equally
 //! many votes, the first in `group.consumer.assignors` is used.
 
+use crate::coordinator_steps::groups::{coordinated, on_shard};
+use crate::coordinator_steps::waits::answer_once_committed;
+use crate::coordinators::answers::{GroupAnswer, refusal_code};
+use crate::coordinators::groups::NotHere;
+use crate::request::{Answer, Answered, Asked, check_entries, check_lists};
+use crate::state::Broker;
 use klar_state::group::{ConsumerHeard, Partitions, Refusal, Reply};
 use klar_wire::Reader;
 use klar_wire::messages::consumer_group_heartbeat::{
     Assignment, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, TopicPartitions,
 };
-
-use super::super::Broker;
-use super::super::coordinators::answers::{GroupAnswer, refusal_code};
-use super::super::coordinators::groups::NotHere;
-use super::super::dispatch::{Answer, Answered, Asked, check_entries, check_lists};
 
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = ConsumerGroupHeartbeatRequest::decode(reader, asked.version)?;
@@ -30,12 +31,12 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     if request.group_id.is_empty() {
         return refuse(Refusal::InvalidRequest("GroupId can't be empty."));
     }
-    let index = match broker.coordinated(asked, &request.group_id) {
+    let index = match coordinated(broker, asked, &request.group_id) {
         Ok(index) => index,
         Err(NotHere::Later) => return Ok(Answer::Later),
         Err(NotHere::Refused(refusal)) => return refuse(refusal),
     };
-    let heard = broker.on_shard(asked, index, true, |shard, caller| {
+    let heard = on_shard(broker, asked, index, true, |shard, caller| {
         shard.consumer_heartbeat(caller, &request, asked.version)
     });
     let (heard, gate) = match heard {
@@ -43,7 +44,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
         Ok(_) => return refuse(Refusal::NotAvailable),
         Err(refusal) => {
             // Whether it can be written is not the member's fault.
-            let _heard = broker.on_shard(asked, index, false, |shard, caller| {
+            let _heard = on_shard(broker, asked, index, false, |shard, caller| {
                 shard.consumer_heard(caller, &request.group_id, &request.member_id)
             });
             return refuse(refusal);
@@ -53,7 +54,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
         Err(refusal) => refuse(refusal),
         Ok(heard) => {
             let response = GroupAnswer::ConsumerHeartbeat(told(heard));
-            broker.answer_once_committed(asked, response, vec![gate]);
+            answer_once_committed(broker, asked, response, vec![gate]);
             Ok(Answer::Parked)
         }
     }

@@ -6,6 +6,12 @@
 
 use std::collections::BTreeMap;
 
+use super::{check_in_time, say_late, spread_timeout_ms};
+use crate::control::controller::NotDone;
+use crate::control::error_codes::code_of;
+use crate::control_steps::controller::commit;
+use crate::request::{Answered, Asked, check_entries};
+use crate::state::Broker;
 use klar_base::ids::BrokerId;
 use klar_state::metadata::decide::{MorePartitions, Refusal, add_partitions};
 use klar_wire::messages::create_partitions::{
@@ -13,11 +19,6 @@ use klar_wire::messages::create_partitions::{
     CreatePartitionsTopicResult,
 };
 use klar_wire::{ErrorCode, Reader};
-
-use super::super::Broker;
-use super::super::control::controller::NotDone;
-use super::super::dispatch::{Answered, Asked, check_entries};
-use super::{check_in_time, code_of, say_late, spread_timeout_ms};
 
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = CreatePartitionsRequest::decode(reader, asked.version)?;
@@ -32,7 +33,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
             // Said once already.
             None => continue,
             Some(1) => check_in_time(request.timeout_ms)
-                .and_then(|()| broker.grow_asked(asked, topic, request.validate_only)),
+                .and_then(|()| grow_asked(broker, asked, topic, request.validate_only)),
             Some(_) => Err(Refusal::InvalidRequest("Duplicate topic name.".to_owned()).into()),
         };
         let (error, why) = match result {
@@ -59,27 +60,25 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     })
 }
 
-impl Broker {
-    fn grow_asked(
-        &mut self,
-        asked: &Asked,
-        topic: &CreatePartitionsTopic,
-        validate_only: bool,
-    ) -> Result<(), NotDone> {
-        let replicas = |brokers: &[i32]| brokers.iter().copied().map(BrokerId).collect();
-        let more = MorePartitions {
-            topic: topic.name.clone(),
-            total: topic.count,
-            assignments: topic
-                .assignments
-                .as_ref()
-                .map(|all| all.iter().map(|a| replicas(&a.broker_ids)).collect()),
-        };
-        let records = add_partitions(self.control.facts(&self.node), &more)?;
-        if !validate_only {
-            let cause = self.connections.who(asked);
-            self.commit(asked.now, &records, &cause)?;
-        }
-        Ok(())
+fn grow_asked(
+    broker: &mut Broker,
+    asked: &Asked,
+    topic: &CreatePartitionsTopic,
+    validate_only: bool,
+) -> Result<(), NotDone> {
+    let replicas = |brokers: &[i32]| brokers.iter().copied().map(BrokerId).collect();
+    let more = MorePartitions {
+        topic: topic.name.clone(),
+        total: topic.count,
+        assignments: topic
+            .assignments
+            .as_ref()
+            .map(|all| all.iter().map(|a| replicas(&a.broker_ids)).collect()),
+    };
+    let records = add_partitions(broker.control.facts(&broker.node), &more)?;
+    if !validate_only {
+        let cause = broker.connections.who(asked);
+        commit(broker, asked.now, &records, &cause)?;
     }
+    Ok(())
 }

@@ -9,20 +9,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::describe_configs::held_by_cluster;
+use super::{check_in_time, say_late, spread_timeout_ms};
+use crate::control::controller::NotDone;
+use crate::control::error_codes::code_of;
+use crate::control_steps::controller::commit;
+use crate::request::{Answered, Asked, check_entries};
+use crate::state::Broker;
 use klar_base::ids::BrokerId;
+use klar_state::metadata::configs::TopicRow;
 use klar_state::metadata::decide::{NewTopic, Refusal, create_topic};
-use klar_state::metadata::{EffectiveConfig, Record, configs::TopicRow};
+use klar_state::metadata::{EffectiveConfig, Record};
 use klar_wire::messages::create_topics::{
     CreatableTopic, CreatableTopicConfigs, CreatableTopicResult, CreateTopicsRequest,
     CreateTopicsResponse,
 };
 use klar_wire::{ErrorCode, Reader};
-
-use super::super::Broker;
-use super::super::control::controller::NotDone;
-use super::super::dispatch::{Answered, Asked, check_entries};
-use super::describe_configs::held_by_cluster;
-use super::{check_in_time, code_of, say_late, spread_timeout_ms};
 
 /// An answer about one topic lists its configurations, so it counts for this many entries.
 const WEIGHT: usize = 10;
@@ -45,7 +47,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
             Err(Refusal::InvalidRequest(why).into())
         } else {
             check_in_time(request.timeout_ms)
-                .and_then(|()| broker.create_asked(asked, topic, request.validate_only))
+                .and_then(|()| create_asked(broker, asked, topic, request.validate_only))
         };
         response.topics.push(match result {
             Ok(result) => result,
@@ -73,74 +75,72 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     })
 }
 
-impl Broker {
-    fn create_asked(
-        &mut self,
-        asked: &Asked,
-        topic: &CreatableTopic,
-        validate_only: bool,
-    ) -> Result<CreatableTopicResult, NotDone> {
-        let new = NewTopic {
-            name: topic.name.clone(),
-            partitions: topic.num_partitions,
-            replication_factor: topic.replication_factor,
-            assignments: topic
-                .assignments
-                .iter()
-                .map(|a| {
-                    (
-                        a.partition_index,
-                        a.broker_ids.iter().copied().map(BrokerId).collect(),
-                    )
-                })
-                .collect(),
-            configs: topic
-                .configs
-                .iter()
-                .map(|config| (config.name.clone(), config.value.clone()))
-                .collect(),
-        };
-        let id = self.fresh_topic_id();
-        let records = create_topic(self.control.facts(&self.node), &new, id)?;
-        let overrides = records.iter().filter_map(|record| match record {
-            Record::Config { name, value, .. } => Some((name.clone(), value.clone()?)),
-            _ => None,
-        });
-        let overrides = overrides.collect();
-        let all = |_: &str| true;
-        let configs = self
-            .node
-            .settings
-            .topic_configs(&self.node.image, &overrides, all);
-        // What the request sets is answered as the client wrote it; DescribeConfigs shows how it was read.
-        let as_written = |row: &TopicRow| overrides.get(row.name).cloned();
-        let configs = configs.into_iter().map(|(row, effective)| {
-            let written = as_written(row);
-            config(row, effective, written)
-        });
-        let mut factors = records.iter().filter_map(|record| match record {
-            Record::Partition { partition, .. } => Some(partition.replicas.len()),
-            _ => None,
-        });
-        let replication_factor = factors
-            .next()
-            .map_or(-1, |n| i16::try_from(n).unwrap_or(i16::MAX));
-        let more = factors.count();
-        let num_partitions = i32::try_from(more + 1).unwrap_or(i32::MAX);
-        if !validate_only {
-            let cause = self.connections.who(asked);
-            self.commit(asked.now, &records, &cause)?;
-        }
-        Ok(CreatableTopicResult {
-            name: new.name,
-            topic_id: id,
-            num_partitions,
-            replication_factor,
-            error_message: None,
-            configs: Some(configs.collect()),
-            ..CreatableTopicResult::default()
-        })
+fn create_asked(
+    broker: &mut Broker,
+    asked: &Asked,
+    topic: &CreatableTopic,
+    validate_only: bool,
+) -> Result<CreatableTopicResult, NotDone> {
+    let new = NewTopic {
+        name: topic.name.clone(),
+        partitions: topic.num_partitions,
+        replication_factor: topic.replication_factor,
+        assignments: topic
+            .assignments
+            .iter()
+            .map(|a| {
+                (
+                    a.partition_index,
+                    a.broker_ids.iter().copied().map(BrokerId).collect(),
+                )
+            })
+            .collect(),
+        configs: topic
+            .configs
+            .iter()
+            .map(|config| (config.name.clone(), config.value.clone()))
+            .collect(),
+    };
+    let id = broker.node.fresh_topic_id();
+    let records = create_topic(broker.control.facts(&broker.node), &new, id)?;
+    let overrides = records.iter().filter_map(|record| match record {
+        Record::Config { name, value, .. } => Some((name.clone(), value.clone()?)),
+        _ => None,
+    });
+    let overrides = overrides.collect();
+    let all = |_: &str| true;
+    let configs = broker
+        .node
+        .settings
+        .topic_configs(&broker.node.image, &overrides, all);
+    // What the request sets is answered as the client wrote it; DescribeConfigs shows how it was read.
+    let as_written = |row: &TopicRow| overrides.get(row.name).cloned();
+    let configs = configs.into_iter().map(|(row, effective)| {
+        let written = as_written(row);
+        config(row, effective, written)
+    });
+    let mut factors = records.iter().filter_map(|record| match record {
+        Record::Partition { partition, .. } => Some(partition.replicas.len()),
+        _ => None,
+    });
+    let replication_factor = factors
+        .next()
+        .map_or(-1, |n| i16::try_from(n).unwrap_or(i16::MAX));
+    let more = factors.count();
+    let num_partitions = i32::try_from(more + 1).unwrap_or(i32::MAX);
+    if !validate_only {
+        let cause = broker.connections.who(asked);
+        commit(broker, asked.now, &records, &cause)?;
     }
+    Ok(CreatableTopicResult {
+        name: new.name,
+        topic_id: id,
+        num_partitions,
+        replication_factor,
+        error_message: None,
+        configs: Some(configs.collect()),
+        ..CreatableTopicResult::default()
+    })
 }
 
 fn config(

@@ -4,17 +4,18 @@
 
 use std::collections::BTreeSet;
 
+use crate::coordinator_steps::groups::{coordinated, on_shard};
+use crate::coordinator_steps::waits::answer_once_committed;
+use crate::coordinators::answers::{GroupAnswer, code_of};
+use crate::coordinators::groups::NotHere;
+use crate::coordinators::waits::Gate;
+use crate::request::{Answer, Answered, Asked, check_entries};
+use crate::state::Broker;
 use klar_state::group::{Refusal, Reply};
 use klar_wire::Reader;
 use klar_wire::messages::delete_groups::{
     DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse,
 };
-
-use super::super::Broker;
-use super::super::coordinators::answers::{GroupAnswer, code_of};
-use super::super::coordinators::groups::NotHere;
-use super::super::coordinators::waits::Gate;
-use super::super::dispatch::{Answer, Answered, Asked, check_entries};
 
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let mut request = DeleteGroupsRequest::decode(reader, asked.version)?;
@@ -23,7 +24,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     request
         .groups_names
         .retain(|group| named.insert(group.clone()));
-    let here = |group: &String| broker.coordinated(asked, group);
+    let here = |group: &String| coordinated(broker, asked, group);
     let places: Vec<Result<i32, NotHere>> = request.groups_names.iter().map(here).collect();
     if places.contains(&Err(NotHere::Later)) {
         // Before any of them is deleted: the whole request is answered again.
@@ -33,7 +34,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     let mut gates = Vec::new();
     for (group_id, here) in request.groups_names.into_iter().zip(places) {
         let deleted = match here {
-            Ok(index) => broker.delete_group(asked, index, &group_id),
+            Ok(index) => delete_group(broker, asked, index, &group_id),
             Err(NotHere::Refused(refusal)) => Err(refusal),
             Err(NotHere::Later) => Err(Refusal::NotAvailable),
         };
@@ -47,19 +48,22 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
             error_message: None,
         });
     }
-    broker.answer_once_committed(asked, GroupAnswer::DeleteGroups(response), gates);
+    answer_once_committed(broker, asked, GroupAnswer::DeleteGroups(response), gates);
     Ok(Answer::Parked)
 }
 
-impl Broker {
-    fn delete_group(&mut self, asked: &Asked, index: i32, group: &str) -> Result<Gate, Refusal> {
-        let deleted = self.on_shard(asked, index, true, |shard, caller| {
-            shard.delete(caller, group)
-        });
-        match deleted? {
-            (Some(Reply::Deleted(Ok(()))), gate) => Ok(gate),
-            (Some(Reply::Deleted(Err(refusal))), _) => Err(refusal),
-            _ => Err(Refusal::NotAvailable),
-        }
+fn delete_group(
+    broker: &mut Broker,
+    asked: &Asked,
+    index: i32,
+    group: &str,
+) -> Result<Gate, Refusal> {
+    let deleted = on_shard(broker, asked, index, true, |shard, caller| {
+        shard.delete(caller, group)
+    });
+    match deleted? {
+        (Some(Reply::Deleted(Ok(()))), gate) => Ok(gate),
+        (Some(Reply::Deleted(Err(refusal))), _) => Err(refusal),
+        _ => Err(Refusal::NotAvailable),
     }
 }

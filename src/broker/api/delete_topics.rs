@@ -7,17 +7,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::check_in_time;
+use crate::control::Control;
+use crate::control::controller::NotDone;
+use crate::control::error_codes::code_of;
+use crate::control_steps::controller::commit;
+use crate::node::Node;
+use crate::request::{Answer, Answered, Asked, check_entries};
+use crate::state::Broker;
 use klar_base::ids::TopicId;
 use klar_state::metadata::decide::{Refusal, delete_topic};
 use klar_wire::messages::delete_topics::{
     DeletableTopicResult, DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
 };
 use klar_wire::{ErrorCode, Reader};
-
-use super::super::Broker;
-use super::super::control::controller::NotDone;
-use super::super::dispatch::{Answer, Answered, Asked, check_entries};
-use super::{check_in_time, code_of};
 
 /// First version that names topics in a struct, by name or id.
 const STATES: i16 = 6;
@@ -37,7 +40,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
         request.topic_names.into_iter().map(named).collect()
     };
     let mut response = DeleteTopicsResponse::default();
-    let mut left = broker.named_twice(&topics);
+    let mut left = named_twice(&broker.node, &broker.control, &topics);
     let mut seen = BTreeSet::new();
     for topic in topics {
         // An entry with both name and id, or with neither, is refused each time.
@@ -63,7 +66,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
                 error_code: asked.code(ErrorCode::InvalidRequest),
                 error_message: Some(why.to_owned()),
             },
-            None => broker.delete_asked(asked, topic),
+            None => delete_asked(broker, asked, topic),
         };
         response.responses.push(result);
     }
@@ -79,100 +82,101 @@ enum Twice {
     NamedElsewhere,
 }
 
-impl Broker {
-    /// The entries that mean a topic another one means, too, by name and id.
-    fn named_twice(
-        &self,
-        topics: &[DeleteTopicState],
-    ) -> BTreeMap<(Option<String>, TopicId), Twice> {
-        let mut times: BTreeMap<(Option<&str>, TopicId), u32> = BTreeMap::new();
-        for topic in topics {
-            *times
-                .entry((topic.name.as_deref(), topic.topic_id))
-                .or_default() += 1;
-        }
-        let mut twice = BTreeMap::new();
-        for ((name, id), count) in &times {
-            let own = (name.map(str::to_owned), *id);
-            match name {
-                None if *id == TopicId::ZERO => {}
-                None if *count > 1 => {
-                    twice.insert(own, Twice::Refused(*id, "Duplicate topic id."));
-                }
-                Some(_) if *id != TopicId::ZERO => {}
-                Some(_) if *count > 1 => {
-                    twice.insert(own, Twice::Refused(*id, "Duplicate topic name."));
-                }
-                Some(name) => {
-                    let known = self
-                        .control
-                        .facts(&self.node)
-                        .image
-                        .topic_named(name)
-                        .map(|topic| topic.id);
-                    if let Some(id) = known.filter(|id| times.contains_key(&(None, *id))) {
-                        let why =
-                            "The provided topic name maps to an ID that was already supplied.";
-                        twice.insert(own, Twice::Refused(id, why));
-                        twice.entry((None, id)).or_insert(Twice::NamedElsewhere);
-                    }
-                }
-                None => {}
-            }
-        }
-        twice
+/// The entries that mean a topic another one means, too, by name and id.
+fn named_twice(
+    node: &Node,
+    control: &Control,
+    topics: &[DeleteTopicState],
+) -> BTreeMap<(Option<String>, TopicId), Twice> {
+    let mut times: BTreeMap<(Option<&str>, TopicId), u32> = BTreeMap::new();
+    for topic in topics {
+        *times
+            .entry((topic.name.as_deref(), topic.topic_id))
+            .or_default() += 1;
     }
-
-    fn delete_asked(&mut self, asked: &Asked, topic: DeleteTopicState) -> DeletableTopicResult {
-        let found = match (&topic.name, topic.topic_id) {
-            (Some(_), id) if id != TopicId::ZERO => Err(Refusal::InvalidRequest(
-                "You may not specify both topic name and topic id.".to_owned(),
-            )),
-            (None, TopicId::ZERO) => Err(Refusal::InvalidRequest(
-                "Neither topic name nor id were specified.".to_owned(),
-            )),
-            (Some(name), _) => self
-                .control
-                .facts(&self.node)
-                .image
-                .topic_named(name)
-                .ok_or(Refusal::UnknownTopic),
-            (None, id) => self
-                .control
-                .facts(&self.node)
-                .image
-                .topic(id)
-                .ok_or(Refusal::UnknownTopicId),
-        };
-        let found = found.map(|topic| (topic.id, topic.name.clone()));
-        let named = (topic.topic_id, topic.name.clone());
-        let (topic_id, name) = match &found {
-            Ok((id, name)) => (*id, Some(name.clone())),
-            Err(_) => named,
-        };
-        let done = found.map_err(NotDone::from).and_then(|(id, _)| {
-            let records = delete_topic(self.control.facts(&self.node), id)?;
-            let cause = self.connections.who(asked);
-            self.commit(asked.now, &records, &cause)
-        });
-        let (error, why) = match done {
-            Ok(()) => (ErrorCode::None, None),
-            Err(not_done) => {
-                let (error, why) = code_of(&not_done);
-                (error, Some(why))
+    let mut twice = BTreeMap::new();
+    for ((name, id), count) in &times {
+        let own = (name.map(str::to_owned), *id);
+        match name {
+            None if *id == TopicId::ZERO => {}
+            None if *count > 1 => {
+                twice.insert(own, Twice::Refused(*id, "Duplicate topic id."));
             }
-        };
-        let error = match error {
-            ErrorCode::TopicDeletionDisabled if asked.version < KNOWS_DISABLED => {
-                ErrorCode::InvalidRequest
+            Some(_) if *id != TopicId::ZERO => {}
+            Some(_) if *count > 1 => {
+                twice.insert(own, Twice::Refused(*id, "Duplicate topic name."));
             }
-            error => error,
-        };
-        DeletableTopicResult {
-            name,
-            topic_id,
-            error_code: asked.code(error),
-            error_message: why,
+            Some(name) => {
+                let known = control
+                    .facts(node)
+                    .image
+                    .topic_named(name)
+                    .map(|topic| topic.id);
+                if let Some(id) = known.filter(|id| times.contains_key(&(None, *id))) {
+                    let why = "The provided topic name maps to an ID that was already supplied.";
+                    twice.insert(own, Twice::Refused(id, why));
+                    twice.entry((None, id)).or_insert(Twice::NamedElsewhere);
+                }
+            }
+            None => {}
         }
+    }
+    twice
+}
+
+fn delete_asked(
+    broker: &mut Broker,
+    asked: &Asked,
+    topic: DeleteTopicState,
+) -> DeletableTopicResult {
+    let found = match (&topic.name, topic.topic_id) {
+        (Some(_), id) if id != TopicId::ZERO => Err(Refusal::InvalidRequest(
+            "You may not specify both topic name and topic id.".to_owned(),
+        )),
+        (None, TopicId::ZERO) => Err(Refusal::InvalidRequest(
+            "Neither topic name nor id were specified.".to_owned(),
+        )),
+        (Some(name), _) => broker
+            .control
+            .facts(&broker.node)
+            .image
+            .topic_named(name)
+            .ok_or(Refusal::UnknownTopic),
+        (None, id) => broker
+            .control
+            .facts(&broker.node)
+            .image
+            .topic(id)
+            .ok_or(Refusal::UnknownTopicId),
+    };
+    let found = found.map(|topic| (topic.id, topic.name.clone()));
+    let named = (topic.topic_id, topic.name.clone());
+    let (topic_id, name) = match &found {
+        Ok((id, name)) => (*id, Some(name.clone())),
+        Err(_) => named,
+    };
+    let done = found.map_err(NotDone::from).and_then(|(id, _)| {
+        let records = delete_topic(broker.control.facts(&broker.node), id)?;
+        let cause = broker.connections.who(asked);
+        commit(broker, asked.now, &records, &cause)
+    });
+    let (error, why) = match done {
+        Ok(()) => (ErrorCode::None, None),
+        Err(not_done) => {
+            let (error, why) = code_of(&not_done);
+            (error, Some(why))
+        }
+    };
+    let error = match error {
+        ErrorCode::TopicDeletionDisabled if asked.version < KNOWS_DISABLED => {
+            ErrorCode::InvalidRequest
+        }
+        error => error,
+    };
+    DeletableTopicResult {
+        name,
+        topic_id,
+        error_code: asked.code(error),
+        error_message: why,
     }
 }

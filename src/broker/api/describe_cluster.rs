@@ -4,14 +4,14 @@
 //!
 //! Differs from Apache Kafka: only broker endpoints can be described.
 
+use super::metadata::brokers_for;
+use super::{CLUSTER_OPERATIONS, OPERATIONS_NOT_ASKED};
+use crate::request::{Answer, Answered, Asked};
+use crate::state::Broker;
 use klar_wire::messages::describe_cluster::{
     DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
 };
 use klar_wire::{ErrorCode, Reader};
-
-use super::super::Broker;
-use super::super::dispatch::{Answer, Answered, Asked};
-use super::{CLUSTER_OPERATIONS, OPERATIONS_NOT_ASKED};
 
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
@@ -34,7 +34,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
             .control
             .controller_for_clients(&broker.node)
             .map_or(-1, |id| id.0);
-        let brokers = broker.brokers_for(asked).into_iter();
+        let brokers = brokers_for(&broker.node, &broker.connections, asked).into_iter();
         response.brokers = brokers
             .filter(|broker| request.include_fenced_brokers || !broker.fenced)
             .map(|broker| DescribeClusterBroker {

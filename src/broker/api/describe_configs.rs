@@ -6,6 +6,11 @@
 
 use std::collections::BTreeSet;
 
+use super::configs::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
+use crate::control::error_codes::refusal_code;
+use crate::node::Node;
+use crate::request::{Answer, Answered, Asked, check_entries};
+use crate::state::Broker;
 use klar_state::metadata::configs::{BROKER_ROWS, BrokerRow, Change, ConfigType, broker_row};
 use klar_state::metadata::decide::{Refusal, check_topic_name};
 use klar_state::metadata::group_configs::{GROUP_ROWS, METRICS_ROWS};
@@ -17,18 +22,11 @@ use klar_wire::messages::describe_configs::{
 };
 use klar_wire::{ErrorCode, Reader};
 
-use super::super::Broker;
-use super::super::dispatch::{Answer, Answered, Asked, check_entries};
-use super::configs::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
-use super::refusal_code;
-
 /// An answer about one resource lists its configurations, so it counts for this many entries.
 const WEIGHT: usize = 10;
 /// The same for a broker: each may be asked for again and again.
 const BROKER_WEIGHT: usize = BROKER_ROWS.len() + IGNORED_ROWS.len();
-
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
-
 const METRICS_DOC: &str = "klar collects no metrics of clients.";
 
 /// The type of a configuration that is in no table.
@@ -64,7 +62,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     let results = request.resources.into_iter().map(|resource| {
         let configs = match &unknown {
             Some(refusal) => Err(refusal.clone()),
-            None => broker.describe_resource(&resource, detail),
+            None => describe_resource(&broker.node, &resource, detail),
         };
         let (error, why) = match &configs {
             Ok(_) => (ErrorCode::None, String::new()),
@@ -90,195 +88,197 @@ fn unsupported(resource_type: i8) -> Refusal {
     Refusal::InvalidRequest(format!("Unsupported resource type: {resource_type}"))
 }
 
-impl Broker {
-    fn describe_resource(
-        &self,
-        resource: &DescribeConfigsResource,
-        detail: Detail,
-    ) -> Result<Vec<DescribeConfigsResourceResult>, Refusal> {
-        let keys = resource.configuration_keys.as_deref().unwrap_or_default();
-        let wanted = |name: &str| keys.is_empty() || keys.iter().any(|key| key == name);
-        match resource.resource_type {
-            GROUP | CLIENT_METRICS if resource.resource_name.is_empty() => {
-                let why =
-                    "The name of a group or of a client metrics subscription must not be empty.";
-                Err(Refusal::InvalidRequest(why.to_owned()))
-            }
-            TOPIC => self.describe_topic(&resource.resource_name, wanted, detail),
-            BROKER => self.describe_broker(&resource.resource_name, wanted, detail),
-            GROUP => Ok(self.describe_group(&resource.resource_name, wanted, detail)),
-            CLIENT_METRICS => Ok(self.describe_metrics(&resource.resource_name, wanted, detail)),
-            other => Err(unsupported(other)),
+fn describe_resource(
+    node: &Node,
+    resource: &DescribeConfigsResource,
+    detail: Detail,
+) -> Result<Vec<DescribeConfigsResourceResult>, Refusal> {
+    let keys = resource.configuration_keys.as_deref().unwrap_or_default();
+    let wanted = |name: &str| keys.is_empty() || keys.iter().any(|key| key == name);
+    match resource.resource_type {
+        GROUP | CLIENT_METRICS if resource.resource_name.is_empty() => {
+            let why = "The name of a group or of a client metrics subscription must not be empty.";
+            Err(Refusal::InvalidRequest(why.to_owned()))
         }
+        TOPIC => describe_topic(node, &resource.resource_name, wanted, detail),
+        BROKER => describe_broker(node, &resource.resource_name, wanted, detail),
+        GROUP => Ok(describe_group(
+            node,
+            &resource.resource_name,
+            wanted,
+            detail,
+        )),
+        CLIENT_METRICS => Ok(describe_metrics(
+            node,
+            &resource.resource_name,
+            wanted,
+            detail,
+        )),
+        other => Err(unsupported(other)),
     }
+}
 
-    fn describe_topic(
-        &self,
-        name: &str,
-        wanted: impl Fn(&str) -> bool,
-        detail: Detail,
-    ) -> Result<Vec<DescribeConfigsResourceResult>, Refusal> {
-        check_topic_name(name)?;
-        let topic = self
-            .node
-            .image
-            .topic_named(name)
-            .ok_or(Refusal::UnknownTopic)?;
-        let configs = self
-            .node
-            .settings
-            .topic_configs(&self.node.image, &topic.configs, wanted);
-        let results = configs.into_iter().map(|(row, config)| {
-            let config = held_by_cluster(row.name, config);
-            described(row.name, row.kind, row.doc, config, detail)
-        });
-        Ok(results.collect())
-    }
+fn describe_topic(
+    node: &Node,
+    name: &str,
+    wanted: impl Fn(&str) -> bool,
+    detail: Detail,
+) -> Result<Vec<DescribeConfigsResourceResult>, Refusal> {
+    check_topic_name(name)?;
+    let topic = node.image.topic_named(name).ok_or(Refusal::UnknownTopic)?;
+    let configs = node
+        .settings
+        .topic_configs(&node.image, &topic.configs, wanted);
+    let results = configs.into_iter().map(|(row, config)| {
+        let config = held_by_cluster(row.name, config);
+        described(row.name, row.kind, row.doc, config, detail)
+    });
+    Ok(results.collect())
+}
 
-    fn describe_group(
-        &self,
-        name: &str,
-        wanted: impl Fn(&str) -> bool,
-        detail: Detail,
-    ) -> Vec<DescribeConfigsResourceResult> {
-        let rows = GROUP_ROWS.iter().filter(|row| wanted(row.name));
-        let results = rows.filter_map(|row| {
-            let config = self.node.settings.group_config(&self.node.image, name, row);
-            let behind = row.synonym();
-            let own = config.source == ConfigSource::Group;
-            let shown = own || !behind.is_some_and(|behind| is_internal(behind.name));
-            shown.then(|| described(row.name, row.kind, row.doc(), config, detail))
-        });
-        results.collect()
-    }
+fn describe_group(
+    node: &Node,
+    name: &str,
+    wanted: impl Fn(&str) -> bool,
+    detail: Detail,
+) -> Vec<DescribeConfigsResourceResult> {
+    let rows = GROUP_ROWS.iter().filter(|row| wanted(row.name));
+    let results = rows.filter_map(|row| {
+        let config = node.settings.group_config(&node.image, name, row);
+        let behind = row.synonym();
+        let own = config.source == ConfigSource::Group;
+        let shown = own || !behind.is_some_and(|behind| is_internal(behind.name));
+        shown.then(|| described(row.name, row.kind, row.doc(), config, detail))
+    });
+    results.collect()
+}
 
-    fn describe_metrics(
-        &self,
-        name: &str,
-        wanted: impl Fn(&str) -> bool,
-        detail: Detail,
-    ) -> Vec<DescribeConfigsResourceResult> {
-        let resource = Resource::ClientMetrics(name.to_owned());
-        let own = self.node.image.configs_of(&resource);
-        let rows = METRICS_ROWS.iter().filter(|(name, ..)| wanted(name));
-        let results = rows.map(|(name, kind, default)| {
-            let value = own.and_then(|own| own.get(*name));
-            let source = match value {
-                Some(_) => ConfigSource::ClientMetrics,
-                None => ConfigSource::Default,
-            };
-            let step = |value: &String| Step {
-                name,
-                value: value.clone(),
-                source,
-            };
-            let config = EffectiveConfig {
-                value: Some(value.map_or(*default, String::as_str).to_owned()),
-                source,
-                steps: value.map(step).into_iter().collect(),
-            };
-            described(name, *kind, METRICS_DOC, config, detail)
-        });
-        results.collect()
-    }
-
-    fn describe_broker(
-        &self,
-        name: &str,
-        wanted: impl Fn(&str) -> bool,
-        detail: Detail,
-    ) -> Result<Vec<DescribeConfigsResourceResult>, Refusal> {
-        let all_brokers = name.is_empty();
-        if !all_brokers && name.parse() != Ok(self.node.config.id.0) {
-            return Err(Refusal::InvalidRequest(format!(
-                "Unexpected broker id, expected {} or empty string, but received {name}",
-                self.node.config.id
-            )));
-        }
-        let rows = BROKER_ROWS.iter().chain(IGNORED_ROWS);
-        let rows = rows.filter(|row| wanted(row.name));
-        let known = rows.filter_map(|row| self.describe_known(row, all_brokers, detail));
-        let custom = self.custom_names(all_brokers);
-        let custom = custom.into_iter().filter(|name| wanted(name));
-        let custom = custom.map(|name| self.describe_custom(name, all_brokers, detail));
-        Ok(known.chain(custom).collect())
-    }
-
-    fn describe_known(
-        &self,
-        row: &'static BrokerRow,
-        all_brokers: bool,
-        detail: Detail,
-    ) -> Option<DescribeConfigsResourceResult> {
-        let config = self.node.settings.broker_config(&self.node.image, row);
-        let mut config = held_by_cluster(row.name, config);
-        if all_brokers {
-            // Only what was set for all brokers while they ran.
-            config
-                .steps
-                .retain(|step| step.source == ConfigSource::DynamicCluster);
-            let step = config.steps.first().cloned()?;
-            config.value = Some(step.value);
-            config.source = step.source;
-        }
-        if is_internal(row.name) && config.source == ConfigSource::Default {
-            return None;
-        }
-        let mut result = described(row.name, row.kind, row.doc, config, detail);
-        result.read_only = row.change == Change::AtStart;
-        Some(result)
-    }
-
-    /// Names that only the user knows.
-    fn custom_names(&self, all_brokers: bool) -> BTreeSet<&str> {
-        let one = (!all_brokers).then_some(self.node.config.id);
-        let levels = [one, None].map(|level| self.node.image.broker_configs(level));
-        let names = levels.into_iter().flatten().flat_map(|set| set.keys());
-        let names = names.map(String::as_str);
-        let names = names.filter(|name| broker_row(name).is_none());
-        let started = self.node.settings.custom_names().filter(|_| !all_brokers);
-        names.chain(started).collect()
-    }
-
-    /// Nobody can say whether such a value is a secret, so none is shown.
-    fn describe_custom(
-        &self,
-        name: &str,
-        all_brokers: bool,
-        detail: Detail,
-    ) -> DescribeConfigsResourceResult {
-        let is_set = |level| {
-            let set = self.node.image.broker_configs(level);
-            set.is_some_and(|set| set.contains_key(name))
+fn describe_metrics(
+    node: &Node,
+    name: &str,
+    wanted: impl Fn(&str) -> bool,
+    detail: Detail,
+) -> Vec<DescribeConfigsResourceResult> {
+    let resource = Resource::ClientMetrics(name.to_owned());
+    let own = node.image.configs_of(&resource);
+    let rows = METRICS_ROWS.iter().filter(|(name, ..)| wanted(name));
+    let results = rows.map(|(name, kind, default)| {
+        let value = own.and_then(|own| own.get(*name));
+        let source = match value {
+            Some(_) => ConfigSource::ClientMetrics,
+            None => ConfigSource::Default,
         };
-        let started = self.node.settings.custom_names().any(|known| known == name);
-        let levels = [
-            (
-                ConfigSource::DynamicBroker,
-                !all_brokers && is_set(Some(self.node.config.id)),
-            ),
-            (ConfigSource::DynamicCluster, is_set(None)),
-            (ConfigSource::Static, !all_brokers && started),
-        ];
-        let set = levels.into_iter().filter(|(_, is_set)| *is_set);
-        let sources: Vec<ConfigSource> = set.map(|(source, _)| source).collect();
-        let synonyms = sources.iter().filter(|_| detail.synonyms);
-        DescribeConfigsResourceResult {
-            name: name.to_owned(),
-            value: None,
-            read_only: true,
-            config_source: sources.first().copied().unwrap_or(ConfigSource::Default) as i8,
-            is_sensitive: true,
-            synonyms: synonyms
-                .map(|source| DescribeConfigsSynonym {
-                    name: name.to_owned(),
-                    value: None,
-                    source: *source as i8,
-                })
-                .collect(),
-            config_type: UNKNOWN_TYPE,
-            documentation: None,
-        }
+        let step = |value: &String| Step {
+            name,
+            value: value.clone(),
+            source,
+        };
+        let config = EffectiveConfig {
+            value: Some(value.map_or(*default, String::as_str).to_owned()),
+            source,
+            steps: value.map(step).into_iter().collect(),
+        };
+        described(name, *kind, METRICS_DOC, config, detail)
+    });
+    results.collect()
+}
+
+fn describe_broker(
+    node: &Node,
+    name: &str,
+    wanted: impl Fn(&str) -> bool,
+    detail: Detail,
+) -> Result<Vec<DescribeConfigsResourceResult>, Refusal> {
+    let all_brokers = name.is_empty();
+    if !all_brokers && name.parse() != Ok(node.config.id.0) {
+        return Err(Refusal::InvalidRequest(format!(
+            "Unexpected broker id, expected {} or empty string, but received {name}",
+            node.config.id
+        )));
+    }
+    let rows = BROKER_ROWS.iter().chain(IGNORED_ROWS);
+    let rows = rows.filter(|row| wanted(row.name));
+    let known = rows.filter_map(|row| describe_known(node, row, all_brokers, detail));
+    let custom = custom_names(node, all_brokers);
+    let custom = custom.into_iter().filter(|name| wanted(name));
+    let custom = custom.map(|name| describe_custom(node, name, all_brokers, detail));
+    Ok(known.chain(custom).collect())
+}
+
+fn describe_known(
+    node: &Node,
+    row: &'static BrokerRow,
+    all_brokers: bool,
+    detail: Detail,
+) -> Option<DescribeConfigsResourceResult> {
+    let config = node.settings.broker_config(&node.image, row);
+    let mut config = held_by_cluster(row.name, config);
+    if all_brokers {
+        // Only what was set for all brokers while they ran.
+        config
+            .steps
+            .retain(|step| step.source == ConfigSource::DynamicCluster);
+        let step = config.steps.first().cloned()?;
+        config.value = Some(step.value);
+        config.source = step.source;
+    }
+    if is_internal(row.name) && config.source == ConfigSource::Default {
+        return None;
+    }
+    let mut result = described(row.name, row.kind, row.doc, config, detail);
+    result.read_only = row.change == Change::AtStart;
+    Some(result)
+}
+
+/// Names that only the user knows.
+fn custom_names(node: &Node, all_brokers: bool) -> BTreeSet<&str> {
+    let one = (!all_brokers).then_some(node.config.id);
+    let levels = [one, None].map(|level| node.image.broker_configs(level));
+    let names = levels.into_iter().flatten().flat_map(|set| set.keys());
+    let names = names.map(String::as_str);
+    let names = names.filter(|name| broker_row(name).is_none());
+    let started = node.settings.custom_names().filter(|_| !all_brokers);
+    names.chain(started).collect()
+}
+
+/// Nobody can say whether such a value is a secret, so none is shown.
+fn describe_custom(
+    node: &Node,
+    name: &str,
+    all_brokers: bool,
+    detail: Detail,
+) -> DescribeConfigsResourceResult {
+    let is_set = |level| {
+        let set = node.image.broker_configs(level);
+        set.is_some_and(|set| set.contains_key(name))
+    };
+    let started = node.settings.custom_names().any(|known| known == name);
+    let levels = [
+        (
+            ConfigSource::DynamicBroker,
+            !all_brokers && is_set(Some(node.config.id)),
+        ),
+        (ConfigSource::DynamicCluster, is_set(None)),
+        (ConfigSource::Static, !all_brokers && started),
+    ];
+    let set = levels.into_iter().filter(|(_, is_set)| *is_set);
+    let sources: Vec<ConfigSource> = set.map(|(source, _)| source).collect();
+    let synonyms = sources.iter().filter(|_| detail.synonyms);
+    DescribeConfigsResourceResult {
+        name: name.to_owned(),
+        value: None,
+        read_only: true,
+        config_source: sources.first().copied().unwrap_or(ConfigSource::Default) as i8,
+        is_sensitive: true,
+        synonyms: synonyms
+            .map(|source| DescribeConfigsSynonym {
+                name: name.to_owned(),
+                value: None,
+                source: *source as i8,
+            })
+            .collect(),
+        config_type: UNKNOWN_TYPE,
+        documentation: None,
     }
 }
 

@@ -2,15 +2,14 @@
 //!
 //! Differs from Apache Kafka: there is one directory; a follower's lag is counted from the high watermark it knows.
 
+use super::named_partitions;
+use crate::request::{Answer, Answered, Asked, check_lists};
+use crate::state::Broker;
 use klar_wire::Reader;
 use klar_wire::messages::describe_log_dirs::{
     DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse,
     DescribeLogDirsResult, DescribeLogDirsTopic,
 };
-
-use super::super::Broker;
-use super::super::dispatch::{Answer, Answered, Asked, check_lists};
-use super::named_partitions;
 
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = DescribeLogDirsRequest::decode(reader, asked.version)?;

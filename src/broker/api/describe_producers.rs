@@ -6,6 +6,10 @@
 
 use std::collections::BTreeSet;
 
+use crate::node::Node;
+use crate::replicas::Replicas;
+use crate::request::{Answer, Answered, Asked, check_lists};
+use crate::state::Broker;
 use klar_base::ids::{Offset, ProducerId};
 use klar_storage::ProducerEntry;
 use klar_wire::messages::describe_producers::{
@@ -13,9 +17,6 @@ use klar_wire::messages::describe_producers::{
     TopicResponse,
 };
 use klar_wire::{ErrorCode, Reader};
-
-use super::super::Broker;
-use super::super::dispatch::{Answer, Answered, Asked, check_lists};
 
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = DescribeProducersRequest::decode(reader, asked.version)?;
@@ -30,7 +31,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     for topic in &request.topics {
         let partitions = topic.partition_indexes.iter().map(|index| {
             let described = if named.insert((topic.name.as_str(), *index)) {
-                broker.producers_of(&topic.name, *index)
+                producers_of(&broker.node, &broker.replicas, &topic.name, *index)
             } else {
                 Err(ErrorCode::InvalidRequest)
             };
@@ -51,16 +52,19 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     Ok(Answer::Reply(parts))
 }
 
-impl Broker {
-    fn producers_of(&self, topic: &str, index: i32) -> Result<Vec<ProducerState>, ErrorCode> {
-        let id = self.node.image.topic_named(topic).map(|topic| topic.id);
-        let key = (id.ok_or(ErrorCode::UnknownTopicOrPartition)?, index);
-        let partition = self.replicas.partition(key);
-        let partition = partition.ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        let log = partition.log.as_ref();
-        let log = log.ok_or(ErrorCode::NotLeaderOrFollower)?;
-        Ok(log.producers().entries().map(described).collect())
-    }
+fn producers_of(
+    node: &Node,
+    replicas: &Replicas,
+    topic: &str,
+    index: i32,
+) -> Result<Vec<ProducerState>, ErrorCode> {
+    let id = node.image.topic_named(topic).map(|topic| topic.id);
+    let key = (id.ok_or(ErrorCode::UnknownTopicOrPartition)?, index);
+    let partition = replicas.partition(key);
+    let partition = partition.ok_or(ErrorCode::UnknownTopicOrPartition)?;
+    let log = partition.log.as_ref();
+    let log = log.ok_or(ErrorCode::NotLeaderOrFollower)?;
+    Ok(log.producers().entries().map(described).collect())
 }
 
 fn described((id, entry): (ProducerId, &ProducerEntry)) -> ProducerState {

@@ -5,16 +5,16 @@
 //!
 //! Differs from Apache Kafka: directory ids are zero; endpoints are those of registered brokers.
 
+use crate::node::Node;
+use crate::request::{Answer, Answered, Asked, check_entries};
+use crate::state::Broker;
 use klar_base::ids::{Offset, Time};
 use klar_state::quorum::{METADATA_TOPIC, QuorumView, ReplicaView};
 use klar_wire::messages::describe_quorum::{
-    DescribeQuorumRequest, DescribeQuorumResponse, Listener, Node, PartitionData, PartitionResult,
-    ReplicaState, TopicData, TopicResult,
+    DescribeQuorumRequest, DescribeQuorumResponse, Listener, Node as QuorumNode, PartitionData,
+    PartitionResult, ReplicaState, TopicData, TopicResult,
 };
 use klar_wire::{ErrorCode, Reader};
-
-use super::super::Broker;
-use super::super::dispatch::{Answer, Answered, Asked, check_entries};
 
 /// First version that tells where voters are.
 const WITH_NODES: i16 = 2;
@@ -26,14 +26,14 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     check_entries(request.topics.iter().map(|t| t.partitions.len() + 1).sum())?;
     let mut response = DescribeQuorumResponse::default();
     if asks_for_the_quorum(&request) {
-        let view = broker.quorum_view(asked.now);
-        let partition = broker.describe_partition(asked, &view);
+        let view = broker.control.quorum_view(&broker.node, asked.now);
+        let partition = describe_partition(&broker.node, asked, &view);
         response.topics.push(TopicResult {
             topic_name: METADATA_TOPIC.to_owned(),
             partitions: vec![partition],
         });
         if asked.version >= WITH_NODES {
-            response.nodes = broker.quorum_nodes(&view);
+            response.nodes = quorum_nodes(&broker.node, &view);
         }
     } else {
         let topics = request.topics.into_iter();
@@ -67,47 +67,45 @@ fn unknown(asked: &Asked, topic: TopicData) -> TopicResult {
     }
 }
 
-impl Broker {
-    fn describe_partition(&self, asked: &Asked, view: &QuorumView) -> PartitionResult {
-        let leads = view.leader == Some(self.node.config.id);
-        let error = if leads {
-            ErrorCode::None
-        } else {
-            ErrorCode::NotLeaderOrFollower
-        };
-        let mut result = PartitionResult {
-            partition_index: 0,
-            error_code: asked.code(error),
-            leader_id: view.leader.map_or(-1, |leader| leader.0),
-            leader_epoch: view.epoch.0,
-            high_watermark: view.high_watermark.unwrap_or(Offset::NONE).0,
-            ..PartitionResult::default()
-        };
-        if leads {
-            let state = |replica: &ReplicaView| replica_state(asked.version, replica);
-            result.current_voters = view.voters.iter().map(state).collect();
-            result.observers = view.observers.iter().map(state).collect();
-        }
-        result
+fn describe_partition(node: &Node, asked: &Asked, view: &QuorumView) -> PartitionResult {
+    let leads = view.leader == Some(node.config.id);
+    let error = if leads {
+        ErrorCode::None
+    } else {
+        ErrorCode::NotLeaderOrFollower
+    };
+    let mut result = PartitionResult {
+        partition_index: 0,
+        error_code: asked.code(error),
+        leader_id: view.leader.map_or(-1, |leader| leader.0),
+        leader_epoch: view.epoch.0,
+        high_watermark: view.high_watermark.unwrap_or(Offset::NONE).0,
+        ..PartitionResult::default()
+    };
+    if leads {
+        let state = |replica: &ReplicaView| replica_state(asked.version, replica);
+        result.current_voters = view.voters.iter().map(state).collect();
+        result.observers = view.observers.iter().map(state).collect();
     }
+    result
+}
 
-    fn quorum_nodes(&self, view: &QuorumView) -> Vec<Node> {
-        let known = view.voters.iter().chain(&view.observers);
-        let known = known.filter_map(|replica| self.node.image.broker(replica.id));
-        let node = |broker: &klar_state::metadata::BrokerImage| Node {
-            node_id: broker.id.0,
-            listeners: broker
-                .endpoints
-                .iter()
-                .map(|endpoint| Listener {
-                    name: endpoint.name.clone(),
-                    host: endpoint.host.clone(),
-                    port: endpoint.port,
-                })
-                .collect(),
-        };
-        known.map(node).collect()
-    }
+fn quorum_nodes(node: &Node, view: &QuorumView) -> Vec<QuorumNode> {
+    let known = view.voters.iter().chain(&view.observers);
+    let known = known.filter_map(|replica| node.image.broker(replica.id));
+    let described = |broker: &klar_state::metadata::BrokerImage| QuorumNode {
+        node_id: broker.id.0,
+        listeners: broker
+            .endpoints
+            .iter()
+            .map(|endpoint| Listener {
+                name: endpoint.name.clone(),
+                host: endpoint.host.clone(),
+                port: endpoint.port,
+            })
+            .collect(),
+    };
+    known.map(described).collect()
 }
 
 fn replica_state(version: i16, replica: &ReplicaView) -> ReplicaState {

@@ -3,19 +3,20 @@
 //! Differs from Apache Kafka: an empty topic name is refused by itself; there it makes the whole request fail with
 //! UNKNOWN_SERVER_ERROR.
 
+use super::TOPIC_OPERATIONS;
+use super::metadata::offline_replicas;
+use crate::control::error_codes::refusal_code;
+use crate::node::Node;
+use crate::request::{Answer, Answered, Asked, check_entries};
+use crate::state::Broker;
 use klar_base::ids::BrokerId;
 use klar_state::metadata::TopicImage;
 use klar_state::metadata::decide::{check_topic_name, is_internal};
-use klar_wire::messages::describe_topic_partitions as wire;
-use klar_wire::{ErrorCode, Reader};
-use wire::{
+use klar_wire::messages::describe_topic_partitions::{
     Cursor, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
     DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic, TopicRequest,
 };
-
-use super::super::Broker;
-use super::super::dispatch::{Answer, Answered, Asked, check_entries};
-use super::{TOPIC_OPERATIONS, refusal_code};
+use klar_wire::{ErrorCode, Reader};
 
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = DescribeTopicPartitionsRequest::decode(reader, asked.version)?;
@@ -35,7 +36,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
         return refuse_cursor(asked, request);
     };
     let mut page = Page {
-        broker,
+        node: &broker.node,
         asked,
         limit,
         response: DescribeTopicPartitionsResponse::default(),
@@ -78,7 +79,7 @@ fn refuse_cursor(asked: &Asked, request: DescribeTopicPartitionsRequest) -> Answ
 
 /// An answer that is filling up.
 struct Page<'a> {
-    broker: &'a Broker,
+    node: &'a Node,
     asked: &'a Asked,
     /// Partitions it still takes.
     limit: usize,
@@ -124,7 +125,7 @@ impl Page<'_> {
                     isr_nodes: numbers(&partition.isr),
                     eligible_leader_replicas: Some(numbers(&partition.elr)),
                     last_known_elr: Some(numbers(&partition.last_known_elr)),
-                    offline_replicas: self.broker.offline_replicas(partition),
+                    offline_replicas: offline_replicas(self.node, partition),
                     ..DescribeTopicPartitionsResponsePartition::default()
                 },
             )

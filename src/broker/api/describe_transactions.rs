@@ -2,16 +2,16 @@
 //!
 //! Differs from Apache Kafka: a request may name 10 ids twice; further duplicates get INVALID_REQUEST.
 
+use crate::coordinator_steps::waits::answer_once_committed;
+use crate::coordinators::groups::Named;
+use crate::coordinators::transaction_answers::TransactionAnswer;
+use crate::request::{Answer, Answered, Asked, check_entries};
+use crate::state::Broker;
 use klar_state::txn::{Refusal, Transaction};
 use klar_wire::messages::describe_transactions::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, TopicData, TransactionState,
 };
 use klar_wire::{ErrorCode, Reader};
-
-use super::super::Broker;
-use super::super::coordinators::groups::Named;
-use super::super::coordinators::transaction_answers::TransactionAnswer;
-use super::super::dispatch::{Answer, Answered, Asked, check_entries};
 
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = DescribeTransactionsRequest::decode(reader, asked.version)?;
@@ -22,10 +22,16 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
         let read = if named.take(id.clone()).is_err() || id.is_empty() {
             Some((Err(ErrorCode::InvalidRequest), vec![]))
         } else {
-            broker.read_transaction(asked, (&id, place), |shard| {
-                let known = shard.ids().get(&id).ok_or(Refusal::UnknownId)?;
-                Ok(described(&known.transaction))
-            })
+            broker.transactions.read_transaction(
+                &broker.node,
+                &broker.replicas,
+                asked,
+                (&id, place),
+                |shard| {
+                    let known = shard.ids().get(&id).ok_or(Refusal::UnknownId)?;
+                    Ok(described(&known.transaction))
+                },
+            )
         };
         let Some((described, gates)) = read else {
             return Ok(Answer::Later);
@@ -38,7 +44,12 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
         state.transactional_id = id;
         response.transaction_states.push(state);
     }
-    broker.answer_once_committed(asked, TransactionAnswer::Describe(response), all_gates);
+    answer_once_committed(
+        broker,
+        asked,
+        TransactionAnswer::Describe(response),
+        all_gates,
+    );
     Ok(Answer::Parked)
 }
 

@@ -5,6 +5,14 @@
 //!
 //! Differs from Apache Kafka: the answer leaves once the elections are committed, however long the timeout is.
 
+use super::check_in_time;
+use crate::control::Control;
+use crate::control::controller::NotDone;
+use crate::control::error_codes::code_of;
+use crate::control_steps::controller::commit;
+use crate::node::Node;
+use crate::request::{Answer, Answered, Asked, check_lists};
+use crate::state::Broker;
 use klar_base::ids::PartitionIndex;
 use klar_state::metadata::decide::{ElectionType, Refusal, elect_leader};
 use klar_wire::messages::elect_leaders::{
@@ -12,11 +20,6 @@ use klar_wire::messages::elect_leaders::{
     TopicPartitions,
 };
 use klar_wire::{ErrorCode, Reader};
-
-use super::super::Broker;
-use super::super::control::controller::NotDone;
-use super::super::dispatch::{Answer, Answered, Asked, check_lists};
-use super::{check_in_time, code_of};
 
 /// First version with an error for the whole request.
 const WHOLE_ERROR: i16 = 1;
@@ -40,10 +43,10 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
                     .into_iter()
                     .map(|t| (t.topic, t.partitions))
                     .collect(),
-                None => broker.all_partitions(),
+                None => all_partitions(&broker.node, &broker.control),
             };
             for (topic, partitions) in wanted {
-                let partition_result = broker.elect_asked(asked, &topic, &partitions, kind, all);
+                let partition_result = elect_asked(broker, asked, &topic, &partitions, kind, all);
                 response
                     .replica_election_results
                     .push(ReplicaElectionResult {
@@ -80,51 +83,49 @@ fn refused(topic: TopicPartitions, error_code: i16, why: &str) -> ReplicaElectio
     }
 }
 
-impl Broker {
-    fn all_partitions(&self) -> Vec<(String, Vec<i32>)> {
-        let topics = self.control.facts(&self.node).image.topics_by_name();
-        let indexes = |count: usize| (0..).take(count).collect();
-        topics
-            .map(|topic| (topic.name.clone(), indexes(topic.partitions.len())))
-            .collect()
-    }
+fn all_partitions(node: &Node, control: &Control) -> Vec<(String, Vec<i32>)> {
+    let topics = control.facts(node).image.topics_by_name();
+    let indexes = |count: usize| (0..).take(count).collect();
+    topics
+        .map(|topic| (topic.name.clone(), indexes(topic.partitions.len())))
+        .collect()
+}
 
-    fn elect_asked(
-        &mut self,
-        asked: &Asked,
-        topic: &str,
-        partitions: &[i32],
-        kind: ElectionType,
-        all: bool,
-    ) -> Vec<PartitionResult> {
-        let mut results = Vec::new();
-        for index in partitions {
-            let decided = elect_leader(
-                self.control.facts(&self.node),
-                topic,
-                PartitionIndex(*index),
-                kind,
-            );
-            let cause = self.connections.who(asked);
-            let done = decided
-                .map_err(NotDone::from)
-                .and_then(|records| self.commit(asked.now, &records, &cause));
-            let (error, why) = match done {
-                Ok(()) => (ErrorCode::None, None),
-                Err(not_done) => {
-                    let (error, why) = code_of(&not_done);
-                    (error, Some(why))
-                }
-            };
-            if all && error == ErrorCode::ElectionNotNeeded {
-                continue;
+fn elect_asked(
+    broker: &mut Broker,
+    asked: &Asked,
+    topic: &str,
+    partitions: &[i32],
+    kind: ElectionType,
+    all: bool,
+) -> Vec<PartitionResult> {
+    let mut results = Vec::new();
+    for index in partitions {
+        let decided = elect_leader(
+            broker.control.facts(&broker.node),
+            topic,
+            PartitionIndex(*index),
+            kind,
+        );
+        let cause = broker.connections.who(asked);
+        let done = decided
+            .map_err(NotDone::from)
+            .and_then(|records| commit(broker, asked.now, &records, &cause));
+        let (error, why) = match done {
+            Ok(()) => (ErrorCode::None, None),
+            Err(not_done) => {
+                let (error, why) = code_of(&not_done);
+                (error, Some(why))
             }
-            results.push(PartitionResult {
-                partition_id: *index,
-                error_code: asked.code(error),
-                error_message: why,
-            });
+        };
+        if all && error == ErrorCode::ElectionNotNeeded {
+            continue;
         }
-        results
+        results.push(PartitionResult {
+            partition_id: *index,
+            error_code: asked.code(error),
+            error_message: why,
+        });
     }
+    results
 }

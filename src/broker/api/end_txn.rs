@@ -5,14 +5,15 @@
 //!
 //! Differs from Apache Kafka: a repeated request waits a moment for the markers before it gets CONCURRENT_TRANSACTIONS.
 
+use crate::coordinator_steps::transactions::on_transaction;
+use crate::coordinator_steps::waits::answer_once_committed;
+use crate::coordinators::transaction_answers::{TransactionAnswer, code_in};
+use crate::request::{Answer, Answered, Asked};
+use crate::state::Broker;
 use klar_base::ids::{ProducerEpoch, ProducerId};
 use klar_state::txn::{BUMPS_EPOCHS, Producer};
 use klar_wire::Reader;
 use klar_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
-
-use super::super::Broker;
-use super::super::coordinators::transaction_answers::{TransactionAnswer, code_in};
-use super::super::dispatch::{Answer, Answered, Asked};
 
 /// First version whose producers get a new epoch.
 const NEW_EPOCH: i16 = 5;
@@ -31,7 +32,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     } else {
         0
     };
-    let ended = broker.on_transaction(asked, id, |shard, turn, caller| {
+    let ended = on_transaction(broker, asked, id, |shard, turn, caller| {
         shard.end(turn, caller, (id, producer), request.committed, version)
     });
     let Some((ended, gates)) = ended else {
@@ -44,6 +45,6 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     if let Ok(producer) = ended {
         (response.producer_id, response.producer_epoch) = (producer.id.0, producer.epoch.0);
     }
-    broker.answer_once_committed(asked, TransactionAnswer::End(response), gates);
+    answer_once_committed(broker, asked, TransactionAnswer::End(response), gates);
     Ok(Answer::Parked)
 }

@@ -10,9 +10,10 @@
 use std::net::IpAddr;
 
 use super::{Row, row_of};
-use crate::Broker;
-use crate::dispatch::{Answer, Answered, Asked};
 use crate::principal::KafkaPrincipal;
+use crate::request::{Answer, Answered, Asked};
+use crate::responses::conclude;
+use crate::state::Broker;
 use klar_wire::messages::envelope::{EnvelopeRequest, EnvelopeResponse};
 use klar_wire::request::{RequestHeader, decode_header};
 use klar_wire::{ErrorCode, Reader};
@@ -33,7 +34,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
         connection.last_api = Some((inner.api, inner.version));
     }
     let answered = (row.answer)(broker, &inner, &mut body);
-    broker.conclude(&inner, answered);
+    conclude(broker, &inner, answered);
     Ok(Answer::Parked)
 }
 
@@ -80,7 +81,7 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::dispatch::ApiRoute;
+    use crate::request::ApiRoute;
     use klar_base::ids::{ConnectionId, Time};
     use klar_wire::{ApiKey, Writer};
 

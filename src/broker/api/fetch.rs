@@ -18,6 +18,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::fetch_bytes::counted_bytes;
+use super::fetch_log::read_log;
+use super::metadata::{Reached, brokers_for};
+use super::replica_fetch::{asking_replica, judge_replica};
+use super::{check_epoch, check_leads};
+use crate::connections::Connections;
+use crate::control_steps::quorum_log::answer_metadata_fetch;
+use crate::fetch_sessions::{self, Context, SessionError, Told, TopicRef, Wanted};
+use crate::node::Node;
+use crate::parked::Waiting;
+use crate::parked::fetch::{FetchWait, Limits, Replica};
+use crate::partition_key::PartitionKey;
+use crate::replicas::Replicas;
+use crate::replicas::partition::Partition;
+use crate::replicas::roles::partition_of;
+use crate::request::{Answer, Answered, Asked, check_lists};
+use crate::state::Broker;
 use klar_base::ids::{BrokerId, ConnectionId, LeaderEpoch, Offset, PartitionIndex, Time, TopicId};
 use klar_base::plants::{Plant, planted};
 use klar_inspect::Isolation;
@@ -29,17 +46,6 @@ use klar_wire::messages::fetch::{
 };
 use klar_wire::records::GapMarker;
 use klar_wire::{ErrorCode, Reader, RecordRanges};
-
-use super::super::Broker;
-use super::super::dispatch::{Answer, Answered, Asked, check_lists};
-use super::super::fetch_sessions::{self, Context, SessionError, Told, TopicRef, Wanted};
-use super::super::parked::Waiting;
-use super::super::replicas::partition::{Partition, PartitionKey};
-use super::super::replicas::roles::partition_of;
-use super::fetch_log::read_log;
-use super::metadata::Reached;
-use super::replica_fetch::Replica;
-use super::{check_epoch, check_leads};
 
 /// First version that names topics by id.
 const BY_ID: i16 = 13;
@@ -53,46 +59,6 @@ const DIVERGENCE: i16 = 12;
 const SAYS_LEADER: i16 = 16;
 /// Isolation level of consumers that read committed transactions alone.
 const READ_COMMITTED: i8 = 1;
-
-/// A fetch that waits for records.
-#[derive(Debug)]
-pub(crate) struct FetchWait {
-    pub(super) asked: Asked,
-    pub(super) context: Context,
-    pub(super) wanted: Vec<Wanted>,
-    pub(super) limits: Limits,
-    pub(super) replica: Option<Replica>,
-    /// Bytes that count towards `min_bytes`: those that were readable when it began to wait, and what came since.
-    more_bytes: usize,
-    /// Partitions whose appends wake it.
-    pub watched: Vec<PartitionKey>,
-}
-
-impl FetchWait {
-    /// Whether a follower waits, not a client.
-    pub fn is_replicas(&self) -> bool {
-        self.replica.is_some()
-    }
-
-    /// Whether it waits for the last stable offset, not for the high watermark.
-    pub(super) fn reads_committed(&self) -> bool {
-        self.limits.read_committed && self.replica.is_none()
-    }
-
-    /// Counts more bytes that can be read; whether they are enough.
-    pub(super) fn has_enough_with(&mut self, bytes: usize) -> bool {
-        self.more_bytes = self.more_bytes.saturating_add(bytes);
-        self.more_bytes >= self.limits.min_bytes
-    }
-}
-
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Limits {
-    pub min_bytes: usize,
-    max_bytes: usize,
-    read_committed: bool,
-    gap_marker: GapMarker,
-}
 
 /// What one partition has for a fetch.
 #[derive(Debug, Default)]
@@ -119,14 +85,18 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     check_lists(request.topics.iter().map(|topic| topic.partitions.len()))?;
     if let Some(fetch) = FetchAsked::from_request(&request) {
         let cluster_id = request.cluster_id.as_deref();
-        return broker.answer_metadata_fetch(asked, cluster_id, request.max_wait_ms, fetch);
+        return answer_metadata_fetch(broker, asked, cluster_id, request.max_wait_ms, fetch);
     }
-    let replica = broker.asking_replica(asked.version, &request);
+    let replica = asking_replica(asked.version, &request);
     if replica.is_none() {
-        broker.note_isolation(asked.connection, request.isolation_level);
+        note_isolation(
+            &mut broker.connections,
+            asked.connection,
+            request.isolation_level,
+        );
     }
     let by_id = asked.version >= BY_ID;
-    let (wanted, forgotten) = broker.named_partitions(&request, by_id);
+    let (wanted, forgotten) = named_partitions(&broker.node, &broker.replicas, &request, by_id);
     let session = fetch_sessions::Asked {
         session_id: request.session_id,
         session_epoch: if asked.version < SESSIONS {
@@ -136,7 +106,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
         },
         by_id,
     };
-    let fresh_id = broker.fresh_session_id();
+    let fresh_id = fresh_session_id(&mut broker.node);
     let begun = broker
         .sessions
         .begin(asked.now, session, wanted, &forgotten, fresh_id);
@@ -144,29 +114,25 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
         Ok(begun) => begun,
         Err(error) => return refuse_session(asked, error),
     };
-    let most = broker.node.number("fetch.max.bytes");
-    let limits = Limits {
-        min_bytes: usize::try_from(request.min_bytes).unwrap_or(0),
-        max_bytes: usize::try_from(i64::from(request.max_bytes).min(most)).unwrap_or(0),
-        read_committed: request.isolation_level == READ_COMMITTED,
-        gap_marker: match asked.version {
-            FIRST_VERSION_SKIPPING_MARKERS.. => GapMarker::AtEnd,
-            _ => GapMarker::BeforeStart,
-        },
-    };
-    let (parts, bytes) = broker.read_all(asked.now, &wanted, limits, replica);
+    let limits = limits_of(
+        &request,
+        asked.version,
+        broker.node.number("fetch.max.bytes"),
+    );
+    let (node, replicas) = (&mut broker.node, &mut broker.replicas);
+    let (parts, bytes) = read_all(node, replicas, asked.now, &wanted, limits, replica);
     let at_once =
         wanted.is_empty() || request.max_wait_ms <= 0 || parts.iter().any(Part::must_tell);
     let counted = if at_once || bytes >= limits.min_bytes {
         bytes
     } else {
-        broker.counted_bytes(&wanted, &parts)
+        counted_bytes(node, replicas, &wanted, &parts)
     };
     if at_once || counted >= limits.min_bytes {
-        return broker.fetched(asked, context, &wanted, parts);
+        return fetched(broker, asked, context, &wanted, parts);
     }
     let deadline = asked.now.plus_ms(i64::from(request.max_wait_ms));
-    let watched = broker.watch(asked.connection, &wanted);
+    let watched = watch(node, replicas, asked.connection, &wanted);
     let wait = FetchWait {
         asked: asked.clone(),
         context,
@@ -179,6 +145,19 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     let waiting = Waiting::Fetch(Box::new(wait));
     broker.parked.put(asked.connection, Some(deadline), waiting);
     Ok(Answer::Parked)
+}
+
+/// The limits of a request, within the broker's own limit of `max_bytes`.
+fn limits_of(request: &FetchRequest, version: i16, max_bytes: i64) -> Limits {
+    Limits {
+        min_bytes: usize::try_from(request.min_bytes).unwrap_or(0),
+        max_bytes: usize::try_from(i64::from(request.max_bytes).min(max_bytes)).unwrap_or(0),
+        read_committed: request.isolation_level == READ_COMMITTED,
+        gap_marker: match version {
+            FIRST_VERSION_SKIPPING_MARKERS.. => GapMarker::AtEnd,
+            _ => GapMarker::BeforeStart,
+        },
+    }
 }
 
 fn refuse_session(asked: &Asked, error: SessionError) -> Answered {
@@ -206,274 +185,272 @@ fn parted(partition: &Partition, one: &Wanted) -> Result<Option<(LeaderEpoch, Of
     Ok(parts.then_some((epoch, end)))
 }
 
-impl Broker {
-    /// Remembers for pictures which records a client wants to be given.
-    fn note_isolation(&mut self, id: ConnectionId, level: i8) {
-        let isolation = match level {
-            READ_COMMITTED => Isolation::ReadCommitted,
-            _ => Isolation::ReadUncommitted,
-        };
-        if let Some(connection) = self.connections.get_mut(id) {
-            connection.on_fetch(isolation);
-        }
+/// Remembers for pictures which records a client wants to be given.
+fn note_isolation(connections: &mut Connections, id: ConnectionId, level: i8) {
+    let isolation = match level {
+        READ_COMMITTED => Isolation::ReadCommitted,
+        _ => Isolation::ReadUncommitted,
+    };
+    if let Some(connection) = connections.get_mut(id) {
+        connection.on_fetch(isolation);
     }
+}
 
-    /// The partitions a request names, and those it forgets. Names are shared, not copied per partition.
-    fn named_partitions(
-        &self,
-        request: &FetchRequest,
-        by_id: bool,
-    ) -> (Vec<Wanted>, Vec<(TopicRef, i32)>) {
-        let named = |name: &str, id: TopicId| {
-            if by_id {
-                TopicRef::Id(id)
-            } else {
-                let known = self
-                    .node
-                    .image
-                    .topic_named(name)
-                    .and_then(|t| self.replicas.topics.get(&t.id));
-                TopicRef::Name(known.map_or_else(|| Arc::from(name), |t| Arc::clone(&t.name)))
-            }
-        };
-        let mut wanted = Vec::new();
-        for topic in &request.topics {
-            let name = named(&topic.topic, topic.topic_id);
-            wanted.extend(topic.partitions.iter().map(|partition| Wanted {
-                topic: name.clone(),
-                partition: partition.partition,
-                fetch_offset: partition.fetch_offset,
-                max_bytes: partition.partition_max_bytes,
-                leader_epoch: partition.current_leader_epoch,
-                last_fetched_epoch: partition.last_fetched_epoch,
-                log_start: partition.log_start_offset,
-            }));
+/// The partitions a request names, and those it forgets. Names are shared, not copied per partition.
+fn named_partitions(
+    node: &Node,
+    replicas: &Replicas,
+    request: &FetchRequest,
+    by_id: bool,
+) -> (Vec<Wanted>, Vec<(TopicRef, i32)>) {
+    let named = |name: &str, id: TopicId| {
+        if by_id {
+            TopicRef::Id(id)
+        } else {
+            let known = node
+                .image
+                .topic_named(name)
+                .and_then(|t| replicas.topics.get(&t.id));
+            TopicRef::Name(known.map_or_else(|| Arc::from(name), |t| Arc::clone(&t.name)))
         }
-        let mut forgotten = Vec::new();
-        for topic in &request.forgotten_topics_data {
-            let name = named(&topic.topic, topic.topic_id);
-            forgotten.extend(topic.partitions.iter().map(|index| (name.clone(), *index)));
-        }
-        (wanted, forgotten)
+    };
+    let mut wanted = Vec::new();
+    for topic in &request.topics {
+        let name = named(&topic.topic, topic.topic_id);
+        wanted.extend(topic.partitions.iter().map(|partition| Wanted {
+            topic: name.clone(),
+            partition: partition.partition,
+            fetch_offset: partition.fetch_offset,
+            max_bytes: partition.partition_max_bytes,
+            leader_epoch: partition.current_leader_epoch,
+            last_fetched_epoch: partition.last_fetched_epoch,
+            log_start: partition.log_start_offset,
+        }));
     }
-
-    fn fresh_session_id(&mut self) -> i32 {
-        use rand::Rng as _;
-        self.node.random.random_range(1..=i32::MAX)
+    let mut forgotten = Vec::new();
+    for topic in &request.forgotten_topics_data {
+        let name = named(&topic.topic, topic.topic_id);
+        forgotten.extend(topic.partitions.iter().map(|index| (name.clone(), *index)));
     }
+    (wanted, forgotten)
+}
 
-    pub(super) fn fetched_topic(&self, topic: &TopicRef) -> Result<TopicId, ErrorCode> {
-        match topic {
-            TopicRef::Id(id) if self.replicas.topics.contains_key(id) => Ok(*id),
-            TopicRef::Id(_) => Err(ErrorCode::UnknownTopicId),
-            TopicRef::Name(name) => {
-                let image = self.node.image.topic_named(name);
-                image
-                    .map(|topic| topic.id)
-                    .ok_or(ErrorCode::UnknownTopicOrPartition)
-            }
-        }
-    }
+fn fresh_session_id(node: &mut Node) -> i32 {
+    use rand::Rng as _;
+    node.random.random_range(1..=i32::MAX)
+}
 
-    /// Reads every partition in order until `limits.max_bytes` are together; what was read, and its bytes.
-    pub(super) fn read_all(
-        &mut self,
-        now: Time,
-        wanted: &[Wanted],
-        limits: Limits,
-        replica: Option<Replica>,
-    ) -> (Vec<Part>, usize) {
-        let mut bytes = 0;
-        let mut parts = Vec::with_capacity(wanted.len());
-        let mut last: Option<(&TopicRef, Result<TopicId, ErrorCode>)> = None;
-        for one in wanted {
-            let id = match &last {
-                Some((topic, id)) if *topic == &one.topic => *id,
-                _ => self.fetched_topic(&one.topic),
-            };
-            last = Some((&one.topic, id));
-            let room = limits.max_bytes.saturating_sub(bytes);
-            let mut part = match id {
-                Ok(id) => {
-                    let key = (id, one.partition);
-                    let judged = match replica {
-                        Some(replica) => self.judge_replica(now, key, one, replica),
-                        None => Ok(None),
-                    };
-                    match judged {
-                        Ok(below) => {
-                            let way = (below, limits);
-                            self.read_part(key, one, room, bytes == 0, way)
-                        }
-                        Err(part) => *part,
-                    }
-                }
-                Err(error) => Part::unknown(error),
-            };
-            part.lists_aborted |= limits.read_committed && !part.must_tell();
-            if let (Ok(id), Some(ErrorCode::CorruptMessage)) = (id, part.error) {
-                self.replicas
-                    .take_quiet_log_notes(&mut self.node, now, (id, one.partition));
-            }
-            bytes += part.records.len();
-            parts.push(part);
-        }
-        (parts, bytes)
-    }
-
-    /// Reads one partition below the last stable offset or the high watermark, or below `below` for a follower.
-    fn read_part(
-        &mut self,
-        key: PartitionKey,
-        one: &Wanted,
-        room: usize,
-        first: bool,
-        (below, limits): (Option<Offset>, Limits),
-    ) -> Part {
-        let Some(topic) = self.replicas.topics.get_mut(&key.0) else {
-            return Part::unknown(ErrorCode::UnknownTopicOrPartition);
-        };
-        let index = usize::try_from(key.1).ok();
-        let Some(partition) = index.and_then(|index| topic.partitions.get_mut(index)) else {
-            return Part::unknown(ErrorCode::UnknownTopicOrPartition);
-        };
-        let checked =
-            check_leads(partition).and_then(|()| check_epoch(partition, one.leader_epoch));
-        if let Err(error) = checked {
-            let known = self.node.image.topic(key.0);
-            let known = known.and_then(|topic| topic.partition(PartitionIndex(key.1)));
-            let known = known.filter(|_| error != ErrorCode::UnknownLeaderEpoch);
-            return Part {
-                leader: known.and_then(|p| Some((p.leader?, p.leader_epoch))),
-                ..Part::failed(error)
-            };
-        }
-        let (high_watermark, last_stable) = (partition.high_watermark, partition.last_stable());
-        let follows = below.is_some();
-        let parted = parted(partition, one);
-        let Some(log) = partition.log.as_mut() else {
-            return Part::failed(ErrorCode::KafkaStorageError);
-        };
-        let below = match below {
-            Some(below) => below,
-            None if planted(Plant::ReadsUncommitted) => log.log_end(),
-            None if limits.read_committed => last_stable,
-            None => high_watermark,
-        };
-        let part = Part {
-            high_watermark: high_watermark.0,
-            last_stable: last_stable.0,
-            readable: below,
-            log_start: log.log_start().0,
-            ..Part::default()
-        };
-        // A follower's log was compared when its fetch was judged.
-        match parted {
-            _ if follows => {}
-            Ok(None) => {}
-            Ok(diverging) => return Part { diverging, ..part },
-            Err(error) => return Part::failed(error),
-        }
-        let read = ConsumerRead {
-            from: Offset(one.fetch_offset),
-            below,
-            max_bytes: usize::try_from(one.max_bytes).unwrap_or(0).min(room),
-            at_least_one: first,
-            gap_marker: limits.gap_marker,
-        };
-        let disk = &mut *self.node.disk;
-        let (batches, aborted) = match read_log(log, disk, read, follows, limits.read_committed) {
-            Ok(found) => found,
-            Err(error) => return Part::failed(error),
-        };
-        let records = RecordRanges::from(batches.pieces);
-        if !records.is_empty() {
-            partition.counters.bytes_out += records.len() as u64;
-            self.replicas.unshown.touch(key.0);
-        }
-        Part {
-            records,
-            record_count: batches.record_count,
-            aborted,
-            ..part
-        }
-    }
-
-    /// Builds the answer from what was read.
-    pub(super) fn fetched(
-        &mut self,
-        asked: &Asked,
-        context: Context,
-        wanted: &[Wanted],
-        parts: Vec<Part>,
-    ) -> Answered {
-        let mut response = FetchResponse {
-            session_id: context.session_id,
-            ..FetchResponse::default()
-        };
-        let mut places: BTreeMap<TopicRef, usize> = BTreeMap::new();
-        let leaders = parts.iter().filter_map(|part| Some(part.leader?.0));
-        let leaders: BTreeSet<BrokerId> = leaders.collect();
-        if !leaders.is_empty() && asked.version >= SAYS_LEADER {
-            let brokers = self.brokers_for(asked).into_iter();
-            let live = brokers.filter(|broker| !broker.fenced && leaders.contains(&broker.id));
-            response.node_endpoints = live.map(node_endpoint).collect();
-        }
-        for (one, part) in wanted.iter().zip(parts) {
-            let told = Told {
-                high_watermark: part.high_watermark,
-                log_start: part.log_start,
-                has_records: !part.records.is_empty(),
-                must_tell: part.must_tell(),
-            };
-            if !self.sessions.tell(context, one, told) {
-                continue;
-            }
-            // Followers say where their own log begins, and consume nothing.
-            if one.log_start < 0 {
-                self.totals.bytes_out += part.records.len() as u64;
-                self.totals.records_out += part.record_count;
-            }
-            // Sessions reorder partitions, so a topic may come up again.
-            let place = *places.entry(one.topic.clone()).or_insert_with(|| {
-                response.responses.push(topic_response(&one.topic));
-                response.responses.len() - 1
-            });
-            let data = part.into_data(asked, one.partition);
-            response.responses[place].partitions.push(data);
-        }
-        let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-        Ok(Answer::Reply(parts))
-    }
-
-    /// Has appends to these partitions wake a connection; those that exist.
-    fn watch(&mut self, connection: ConnectionId, wanted: &[Wanted]) -> Vec<PartitionKey> {
-        let mut watched = Vec::with_capacity(wanted.len());
-        for one in wanted {
-            let Ok(id) = self.fetched_topic(&one.topic) else {
-                continue;
-            };
-            let key = (id, one.partition);
-            if let Some(partition) = partition_of(&mut self.replicas.topics, key) {
-                partition.watch(connection);
-                watched.push(key);
-            }
-        }
-        watched
-    }
-
-    /// Undoes [`Broker::watch`].
-    pub(crate) fn stop_watching(&mut self, connection: ConnectionId, watched: &[PartitionKey]) {
-        for key in watched {
-            if let Some(partition) = partition_of(&mut self.replicas.topics, *key) {
-                partition.watchers.remove(&connection);
-            }
+pub(super) fn fetched_topic(
+    node: &Node,
+    replicas: &Replicas,
+    topic: &TopicRef,
+) -> Result<TopicId, ErrorCode> {
+    match topic {
+        TopicRef::Id(id) if replicas.topics.contains_key(id) => Ok(*id),
+        TopicRef::Id(_) => Err(ErrorCode::UnknownTopicId),
+        TopicRef::Name(name) => {
+            let image = node.image.topic_named(name);
+            image
+                .map(|topic| topic.id)
+                .ok_or(ErrorCode::UnknownTopicOrPartition)
         }
     }
 }
 
+/// Reads every partition in order until `limits.max_bytes` are together; what was read, and its bytes.
+pub(super) fn read_all(
+    node: &mut Node,
+    replicas: &mut Replicas,
+    now: Time,
+    wanted: &[Wanted],
+    limits: Limits,
+    replica: Option<Replica>,
+) -> (Vec<Part>, usize) {
+    let mut bytes = 0;
+    let mut parts = Vec::with_capacity(wanted.len());
+    let mut last: Option<(&TopicRef, Result<TopicId, ErrorCode>)> = None;
+    for one in wanted {
+        let id = match &last {
+            Some((topic, id)) if *topic == &one.topic => *id,
+            _ => fetched_topic(node, replicas, &one.topic),
+        };
+        last = Some((&one.topic, id));
+        let room = limits.max_bytes.saturating_sub(bytes);
+        let mut part = match id {
+            Ok(id) => {
+                let key = (id, one.partition);
+                let judged = match replica {
+                    Some(replica) => judge_replica(replicas, now, key, one, replica),
+                    None => Ok(None),
+                };
+                match judged {
+                    Ok(below) => {
+                        let way = (below, limits);
+                        read_part(node, replicas, key, one, room, bytes == 0, way)
+                    }
+                    Err(part) => *part,
+                }
+            }
+            Err(error) => Part::unknown(error),
+        };
+        part.lists_aborted |= limits.read_committed && !part.must_tell();
+        if let (Ok(id), Some(ErrorCode::CorruptMessage)) = (id, part.error) {
+            replicas.take_quiet_log_notes(node, now, (id, one.partition));
+        }
+        bytes += part.records.len();
+        parts.push(part);
+    }
+    (parts, bytes)
+}
+
+/// Reads one partition below the last stable offset or the high watermark, or below `below` for a follower.
+fn read_part(
+    node: &mut Node,
+    replicas: &mut Replicas,
+    key: PartitionKey,
+    one: &Wanted,
+    room: usize,
+    first: bool,
+    (below, limits): (Option<Offset>, Limits),
+) -> Part {
+    let Some(topic) = replicas.topics.get_mut(&key.0) else {
+        return Part::unknown(ErrorCode::UnknownTopicOrPartition);
+    };
+    let index = usize::try_from(key.1).ok();
+    let Some(partition) = index.and_then(|index| topic.partitions.get_mut(index)) else {
+        return Part::unknown(ErrorCode::UnknownTopicOrPartition);
+    };
+    let checked = check_leads(partition).and_then(|()| check_epoch(partition, one.leader_epoch));
+    if let Err(error) = checked {
+        let known = node.image.topic(key.0);
+        let known = known.and_then(|topic| topic.partition(PartitionIndex(key.1)));
+        let known = known.filter(|_| error != ErrorCode::UnknownLeaderEpoch);
+        return Part {
+            leader: known.and_then(|p| Some((p.leader?, p.leader_epoch))),
+            ..Part::failed(error)
+        };
+    }
+    let (high_watermark, last_stable) = (partition.high_watermark, partition.last_stable());
+    let follows = below.is_some();
+    let parted = parted(partition, one);
+    let Some(log) = partition.log.as_mut() else {
+        return Part::failed(ErrorCode::KafkaStorageError);
+    };
+    let below = match below {
+        Some(below) => below,
+        None if planted(Plant::ReadsUncommitted) => log.log_end(),
+        None if limits.read_committed => last_stable,
+        None => high_watermark,
+    };
+    let part = Part {
+        high_watermark: high_watermark.0,
+        last_stable: last_stable.0,
+        readable: below,
+        log_start: log.log_start().0,
+        ..Part::default()
+    };
+    // A follower's log was compared when its fetch was judged.
+    match parted {
+        _ if follows => {}
+        Ok(None) => {}
+        Ok(diverging) => return Part { diverging, ..part },
+        Err(error) => return Part::failed(error),
+    }
+    let read = ConsumerRead {
+        from: Offset(one.fetch_offset),
+        below,
+        max_bytes: usize::try_from(one.max_bytes).unwrap_or(0).min(room),
+        at_least_one: first,
+        gap_marker: limits.gap_marker,
+    };
+    let disk = &mut *node.disk;
+    let (batches, aborted) = match read_log(log, disk, read, follows, limits.read_committed) {
+        Ok(found) => found,
+        Err(error) => return Part::failed(error),
+    };
+    let records = RecordRanges::from(batches.pieces);
+    if !records.is_empty() {
+        partition.counters.bytes_out += records.len() as u64;
+        replicas.unshown.touch(key.0);
+    }
+    Part {
+        records,
+        record_count: batches.record_count,
+        aborted,
+        ..part
+    }
+}
+
+/// Builds the answer from what was read.
+pub(super) fn fetched(
+    broker: &mut Broker,
+    asked: &Asked,
+    context: Context,
+    wanted: &[Wanted],
+    parts: Vec<Part>,
+) -> Answered {
+    let mut response = FetchResponse {
+        session_id: context.session_id,
+        ..FetchResponse::default()
+    };
+    let mut places: BTreeMap<TopicRef, usize> = BTreeMap::new();
+    let leaders = parts.iter().filter_map(|part| Some(part.leader?.0));
+    let leaders: BTreeSet<BrokerId> = leaders.collect();
+    if !leaders.is_empty() && asked.version >= SAYS_LEADER {
+        let brokers = brokers_for(&broker.node, &broker.connections, asked).into_iter();
+        let live = brokers.filter(|broker| !broker.fenced && leaders.contains(&broker.id));
+        response.node_endpoints = live.map(node_endpoint).collect();
+    }
+    for (one, part) in wanted.iter().zip(parts) {
+        let told = Told {
+            high_watermark: part.high_watermark,
+            log_start: part.log_start,
+            has_records: !part.records.is_empty(),
+            must_tell: part.must_tell(),
+        };
+        if !broker.sessions.tell(context, one, told) {
+            continue;
+        }
+        // Followers say where their own log begins, and consume nothing.
+        if one.log_start < 0 {
+            broker.totals.bytes_out += part.records.len() as u64;
+            broker.totals.records_out += part.record_count;
+        }
+        // Sessions reorder partitions, so a topic may come up again.
+        let place = *places.entry(one.topic.clone()).or_insert_with(|| {
+            response.responses.push(topic_response(&one.topic));
+            response.responses.len() - 1
+        });
+        let data = part.into_data(asked, one.partition);
+        response.responses[place].partitions.push(data);
+    }
+    let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
+    Ok(Answer::Reply(parts))
+}
+
+/// Has appends to these partitions wake a connection; those that exist.
+fn watch(
+    node: &Node,
+    replicas: &mut Replicas,
+    connection: ConnectionId,
+    wanted: &[Wanted],
+) -> Vec<PartitionKey> {
+    let mut watched = Vec::with_capacity(wanted.len());
+    for one in wanted {
+        let Ok(id) = fetched_topic(node, replicas, &one.topic) else {
+            continue;
+        };
+        let key = (id, one.partition);
+        if let Some(partition) = partition_of(&mut replicas.topics, key) {
+            partition.watch(connection);
+            watched.push(key);
+        }
+    }
+    watched
+}
+
 impl Part {
-    fn failed(error: ErrorCode) -> Part {
+    pub(crate) fn failed(error: ErrorCode) -> Part {
         Part {
             error: Some(error),
             high_watermark: -1,

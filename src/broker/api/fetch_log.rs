@@ -2,10 +2,9 @@
 //!
 //! Differs from Apache Kafka: nothing known.
 
+use super::read_code;
 use klar_storage::{AbortedTransaction, ConsumerBatches, ConsumerRead, Disk, Log};
 use klar_wire::ErrorCode;
-
-use super::read_code;
 
 /// The batches of one log, and the aborted transactions among them.
 pub(super) fn read_log(

@@ -7,14 +7,15 @@
 //! `offsets.topic.replication.factor` or `transaction.state.log.replication.factor`; share groups have no coordinator. A
 //! share group's key, which only brokers ask for, gets INVALID_REQUEST.
 
+use super::metadata::brokers_for;
+use crate::coordinator_steps::internal_topics::make_internal_topic;
+use crate::coordinators::finding::{GROUPS, TRANSACTIONS};
+use crate::request::{Answer, Answered, Asked, check_entries};
+use crate::state::Broker;
 use klar_wire::messages::find_coordinator::{
     Coordinator, FindCoordinatorRequest, FindCoordinatorResponse,
 };
 use klar_wire::{ErrorCode, Reader};
-
-use super::super::Broker;
-use super::super::coordinators::finding::{GROUPS, TRANSACTIONS};
-use super::super::dispatch::{Answer, Answered, Asked, check_entries};
 
 /// First version that asks for several keys at once.
 const BATCHED: i16 = 4;
@@ -35,7 +36,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     };
     let mut found = Vec::with_capacity(keys.len());
     for key in keys {
-        match broker.find_coordinator(asked, request.key_type, key) {
+        match find_coordinator(broker, asked, request.key_type, key) {
             Some(coordinator) => found.push(coordinator),
             None => return Ok(Answer::Later),
         }
@@ -54,44 +55,47 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     Ok(Answer::Reply(parts))
 }
 
-impl Broker {
-    /// Who coordinates; `None` if that may be known soon.
-    fn find_coordinator(&mut self, asked: &Asked, kind: i8, key: String) -> Option<Coordinator> {
-        let nobody = |error: ErrorCode, why: &str| Coordinator {
-            key: key.clone(),
-            node_id: -1,
-            port: -1,
-            error_code: asked.code(error),
-            error_message: Some(why.to_owned()),
-            ..Coordinator::default()
-        };
-        if !KEY_TYPES.contains(&kind) {
-            return Some(nobody(ErrorCode::InvalidRequest, "Unknown key type."));
-        }
-        let topic = match kind {
-            GROUP => GROUPS,
-            TRANSACTION => TRANSACTIONS,
-            _ => return Some(nobody(ErrorCode::InvalidRequest, NO_SHARE_GROUPS)),
-        };
-        self.make_internal_topic(asked, &topic);
-        let leader = self.coordinator_of(topic.name, &key);
-        let mut brokers = self.brokers_for(asked).into_iter();
-        let reached = brokers.find(|broker| Some(broker.id) == leader && !broker.fenced);
-        match reached {
-            Some(reached) => Some(Coordinator {
-                key,
-                node_id: reached.id.0,
-                host: reached.host,
-                port: reached.port,
-                error_code: 0,
-                error_message: Some(if asked.version >= BATCHED {
-                    String::new()
-                } else {
-                    "NONE".to_owned()
-                }),
+/// Who coordinates; `None` if that may be known soon.
+fn find_coordinator(
+    broker: &mut Broker,
+    asked: &Asked,
+    kind: i8,
+    key: String,
+) -> Option<Coordinator> {
+    let nobody = |error: ErrorCode, why: &str| Coordinator {
+        key: key.clone(),
+        node_id: -1,
+        port: -1,
+        error_code: asked.code(error),
+        error_message: Some(why.to_owned()),
+        ..Coordinator::default()
+    };
+    if !KEY_TYPES.contains(&kind) {
+        return Some(nobody(ErrorCode::InvalidRequest, "Unknown key type."));
+    }
+    let topic = match kind {
+        GROUP => GROUPS,
+        TRANSACTION => TRANSACTIONS,
+        _ => return Some(nobody(ErrorCode::InvalidRequest, NO_SHARE_GROUPS)),
+    };
+    make_internal_topic(broker, asked, &topic);
+    let leader = broker.node.coordinator_of(topic.name, &key);
+    let mut brokers = brokers_for(&broker.node, &broker.connections, asked).into_iter();
+    let reached = brokers.find(|broker| Some(broker.id) == leader && !broker.fenced);
+    match reached {
+        Some(reached) => Some(Coordinator {
+            key,
+            node_id: reached.id.0,
+            host: reached.host,
+            port: reached.port,
+            error_code: 0,
+            error_message: Some(if asked.version >= BATCHED {
+                String::new()
+            } else {
+                "NONE".to_owned()
             }),
-            None if asked.patience.get().is_some() => None,
-            None => Some(nobody(ErrorCode::CoordinatorNotAvailable, NOT_YET)),
-        }
+        }),
+        None if asked.patience.get().is_some() => None,
+        None => Some(nobody(ErrorCode::CoordinatorNotAvailable, NOT_YET)),
     }
 }

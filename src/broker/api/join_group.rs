@@ -9,14 +9,15 @@
 //! protocol, a removed member that returns with its old id and partitions gets UNKNOWN_MEMBER_ID, so that it drops them
 //! before another member reads them.
 
+use crate::coordinator_steps::groups::{coordinated, on_shard};
+use crate::coordinator_steps::waits::{answer_once_committed, await_group};
+use crate::coordinators::answers::answer_to;
+use crate::coordinators::groups::NotHere;
+use crate::request::{Answer, Answered, Asked, check_entries};
+use crate::state::Broker;
 use klar_state::group::{Refusal, Reply};
 use klar_wire::Reader;
 use klar_wire::messages::join_group::JoinGroupRequest;
-
-use super::super::Broker;
-use super::super::coordinators::answers::answer_to;
-use super::super::coordinators::groups::NotHere;
-use super::super::dispatch::{Answer, Answered, Asked, check_entries};
 
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = JoinGroupRequest::decode(reader, asked.version)?;
@@ -25,24 +26,24 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
         let reply = Reply::NotJoined(refusal, request.member_id.clone());
         answer_to(asked, reply).send(asked)
     };
-    let index = match broker.coordinated(asked, &request.group_id) {
+    let index = match coordinated(broker, asked, &request.group_id) {
         Ok(index) => index,
         Err(NotHere::Later) => return Ok(Answer::Later),
         Err(NotHere::Refused(refusal)) => return refuse(refusal),
     };
-    let joined = broker.on_shard(asked, index, true, |shard, caller| {
+    let joined = on_shard(broker, asked, index, true, |shard, caller| {
         shard.join(caller, &request, asked.version)
     });
     match joined {
         Err(refusal) => refuse(refusal),
         Ok((Some(reply @ Reply::Joined(_)), gate)) => {
             // A static member's new id is written down: no other coordinator is to fence it.
-            broker.answer_once_committed(asked, answer_to(asked, reply), vec![gate]);
+            answer_once_committed(broker, asked, answer_to(asked, reply), vec![gate]);
             Ok(Answer::Parked)
         }
         Ok((Some(reply), _)) => answer_to(asked, reply).send(asked),
         Ok((None, _)) => {
-            broker.await_group(asked);
+            await_group(&mut broker.parked, asked);
             Ok(Answer::Parked)
         }
     }

@@ -4,14 +4,15 @@
 //!
 //! Differs from Apache Kafka: in nothing.
 
+use crate::coordinator_steps::groups::{coordinated, on_shard};
+use crate::coordinator_steps::waits::answer_once_committed;
+use crate::coordinators::answers::{GroupAnswer, code_of, refusal_code};
+use crate::coordinators::groups::NotHere;
+use crate::request::{Answer, Answered, Asked, check_entries};
+use crate::state::Broker;
 use klar_state::group::{Leaver, Refusal, Reply};
 use klar_wire::Reader;
 use klar_wire::messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse, MemberResponse};
-
-use super::super::Broker;
-use super::super::coordinators::answers::{GroupAnswer, code_of, refusal_code};
-use super::super::coordinators::groups::NotHere;
-use super::super::dispatch::{Answer, Answered, Asked, check_entries};
 
 /// First version that names several members.
 const BATCHED: i16 = 3;
@@ -35,12 +36,12 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
         };
         GroupAnswer::Leave(response).send(asked)
     };
-    let index = match broker.coordinated(asked, &request.group_id) {
+    let index = match coordinated(broker, asked, &request.group_id) {
         Ok(index) => index,
         Err(NotHere::Later) => return Ok(Answer::Later),
         Err(NotHere::Refused(refusal)) => return refuse(refusal),
     };
-    let left = broker.on_shard(asked, index, true, |shard, caller| {
+    let left = on_shard(broker, asked, index, true, |shard, caller| {
         shard.leave(caller, &request.group_id, &leavers)
     });
     let (results, gate) = match left {
@@ -61,7 +62,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     } else {
         response.error_code = results.first().map_or(0, code_of);
     }
-    broker.answer_once_committed(asked, GroupAnswer::Leave(response), vec![gate]);
+    answer_once_committed(broker, asked, GroupAnswer::Leave(response), vec![gate]);
     Ok(Answer::Parked)
 }
 

@@ -4,15 +4,15 @@
 //!
 //! Differs from Apache Kafka: a broker has no loggers, so none is listed.
 
+use super::configs::{BROKER, CLIENT_METRICS, GROUP, TOPIC};
+use crate::node::Node;
+use crate::request::{Answer, Answered, Asked, check_entries};
+use crate::state::Broker;
 use klar_state::metadata::Resource;
 use klar_wire::messages::list_config_resources::{
     ConfigResource, ListConfigResourcesRequest, ListConfigResourcesResponse,
 };
 use klar_wire::{ErrorCode, Reader};
-
-use super::super::Broker;
-use super::super::dispatch::{Answer, Answered, Asked, check_entries};
-use super::configs::{BROKER, CLIENT_METRICS, GROUP, TOPIC};
 
 /// A broker's loggers.
 const LOGGERS: i8 = 8;
@@ -31,7 +31,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     if wanted.iter().all(|kind| KINDS.contains(kind)) {
         let kinds = KINDS.iter().filter(|kind| wanted.contains(kind));
         let listed = kinds.flat_map(|kind| {
-            let names = broker.configurable(*kind).into_iter();
+            let names = configurable(&broker.node, *kind).into_iter();
             names.map(move |resource_name| ConfigResource {
                 resource_name,
                 resource_type: *kind,
@@ -45,22 +45,20 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     Ok(Answer::Reply(parts))
 }
 
-impl Broker {
-    /// The names of all resources of one kind.
-    fn configurable(&self, kind: i8) -> Vec<String> {
-        let image = &self.node.image;
-        let others = image.other_configs().filter_map(|(of, _)| match of {
-            Resource::Group(name) if kind == GROUP => Some(name.clone()),
-            Resource::ClientMetrics(name) if kind == CLIENT_METRICS => Some(name.clone()),
-            _ => None,
-        });
-        match kind {
-            TOPIC => image.topics_by_name().map(|t| t.name.clone()).collect(),
-            BROKER => {
-                let live = image.brokers().filter(|broker| broker.is_live());
-                live.map(|broker| broker.id.to_string()).collect()
-            }
-            _ => others.collect(),
+/// The names of all resources of one kind.
+fn configurable(node: &Node, kind: i8) -> Vec<String> {
+    let image = &node.image;
+    let others = image.other_configs().filter_map(|(of, _)| match of {
+        Resource::Group(name) if kind == GROUP => Some(name.clone()),
+        Resource::ClientMetrics(name) if kind == CLIENT_METRICS => Some(name.clone()),
+        _ => None,
+    });
+    match kind {
+        TOPIC => image.topics_by_name().map(|t| t.name.clone()).collect(),
+        BROKER => {
+            let live = image.brokers().filter(|broker| broker.is_live());
+            live.map(|broker| broker.id.to_string()).collect()
         }
+        _ => others.collect(),
     }
 }

@@ -5,11 +5,10 @@
 //!
 //! Differs from Apache Kafka: in nothing.
 
+use crate::request::{Answer, Answered, Asked, check_entries};
+use crate::state::Broker;
 use klar_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
 use klar_wire::{ErrorCode, Reader};
-
-use super::super::Broker;
-use super::super::dispatch::{Answer, Answered, Asked, check_entries};
 
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = ListGroupsRequest::decode(reader, asked.version)?;

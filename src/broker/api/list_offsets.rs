@@ -10,6 +10,12 @@
 
 use std::collections::BTreeMap;
 
+use super::{check_epoch, check_leads, read_code};
+use crate::node::Node;
+use crate::replicas::Replicas;
+use crate::replicas::partition::{Partition, Role};
+use crate::request::{Answer, Answered, Asked, check_lists};
+use crate::state::Broker;
 use klar_base::ids::{LeaderEpoch, Offset};
 use klar_storage::{Disk, LookBudget};
 use klar_wire::messages::list_offsets::{
@@ -17,11 +23,6 @@ use klar_wire::messages::list_offsets::{
     ListOffsetsTopicResponse,
 };
 use klar_wire::{ErrorCode, Reader};
-
-use super::super::Broker;
-use super::super::dispatch::{Answer, Answered, Asked, check_lists};
-use super::super::replicas::partition::{Partition, Role};
-use super::{check_epoch, check_leads, read_code};
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
@@ -43,7 +44,6 @@ type Found = (i64, Offset, LeaderEpoch);
 
 /// Isolation level of consumers that read committed transactions alone.
 const READ_COMMITTED: i8 = 1;
-
 const NOTHING: Found = (-1, Offset::NONE, LeaderEpoch::NONE);
 
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
@@ -67,7 +67,14 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
                 None => continue,
                 Some(1) => {
                     let way = (read_committed, &mut budget);
-                    broker.find_offset(asked, &topic.name, wanted, way)
+                    find_offset(
+                        &mut broker.node,
+                        &mut broker.replicas,
+                        asked,
+                        &topic.name,
+                        wanted,
+                        way,
+                    )
                 }
                 Some(_) => Err(ErrorCode::InvalidRequest),
             };
@@ -120,37 +127,36 @@ fn known_in(version: i16, error: ErrorCode) -> ErrorCode {
     }
 }
 
-impl Broker {
-    fn find_offset(
-        &mut self,
-        asked: &Asked,
-        topic: &str,
-        wanted: &ListOffsetsPartition,
-        (read_committed, budget): (bool, &mut LookBudget),
-    ) -> Result<Found, ErrorCode> {
-        let special = |(special, _): &&(i64, i16)| *special == wanted.timestamp;
-        let since = SINCE.iter().find(special).map_or(0, |(_, since)| *since);
-        if asked.version < since || wanted.timestamp < EARLIEST_PENDING {
-            return Err(ErrorCode::UnsupportedVersion);
-        }
-        let id = self.node.image.topic_named(topic).map(|topic| topic.id);
-        let id = id.ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        let index = usize::try_from(wanted.partition_index).ok();
-        let topic = self.replicas.topics.get_mut(&id);
-        let partition = topic
-            .zip(index)
-            .and_then(|(topic, index)| topic.partitions.get_mut(index))
-            .ok_or(ErrorCode::UnknownTopicOrPartition)?;
-        check_leads(partition)?;
-        check_epoch(partition, wanted.current_leader_epoch)?;
-        let below = if read_committed {
-            partition.last_stable()
-        } else {
-            partition.high_watermark
-        };
-        let found = partition.offset_at(&mut *self.node.disk, wanted.timestamp, below, budget);
-        found.map_err(|error| known_in(asked.version, error))
+fn find_offset(
+    node: &mut Node,
+    replicas: &mut Replicas,
+    asked: &Asked,
+    topic: &str,
+    wanted: &ListOffsetsPartition,
+    (read_committed, budget): (bool, &mut LookBudget),
+) -> Result<Found, ErrorCode> {
+    let special = |(special, _): &&(i64, i16)| *special == wanted.timestamp;
+    let since = SINCE.iter().find(special).map_or(0, |(_, since)| *since);
+    if asked.version < since || wanted.timestamp < EARLIEST_PENDING {
+        return Err(ErrorCode::UnsupportedVersion);
     }
+    let id = node.image.topic_named(topic).map(|topic| topic.id);
+    let id = id.ok_or(ErrorCode::UnknownTopicOrPartition)?;
+    let index = usize::try_from(wanted.partition_index).ok();
+    let topic = replicas.topics.get_mut(&id);
+    let partition = topic
+        .zip(index)
+        .and_then(|(topic, index)| topic.partitions.get_mut(index))
+        .ok_or(ErrorCode::UnknownTopicOrPartition)?;
+    check_leads(partition)?;
+    check_epoch(partition, wanted.current_leader_epoch)?;
+    let below = if read_committed {
+        partition.last_stable()
+    } else {
+        partition.high_watermark
+    };
+    let found = partition.offset_at(&mut *node.disk, wanted.timestamp, below, budget);
+    found.map_err(|error| known_in(asked.version, error))
 }
 
 impl Partition {

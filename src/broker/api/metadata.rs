@@ -13,6 +13,14 @@
 
 use std::collections::BTreeSet;
 
+use super::{CLUSTER_OPERATIONS, OPERATIONS_NOT_ASKED, TOPIC_OPERATIONS};
+use crate::config::address;
+use crate::connections::Connections;
+use crate::control::error_codes::code_of;
+use crate::control_steps::controller::commit;
+use crate::node::Node;
+use crate::request::{Answer, Answered, Asked, check_entries};
+use crate::state::Broker;
 use klar_base::ids::{BrokerId, TopicId};
 use klar_inspect::EventKind;
 use klar_state::metadata::decide::{
@@ -24,10 +32,6 @@ use klar_wire::messages::metadata::{
     MetadataResponsePartition, MetadataResponseTopic,
 };
 use klar_wire::{ErrorCode, Reader};
-
-use super::super::dispatch::{Answer, Answered, Asked, check_entries};
-use super::super::{Broker, address};
-use super::{CLUSTER_OPERATIONS, OPERATIONS_NOT_ASKED, TOPIC_OPERATIONS, code_of};
 
 /// Topics a cluster may have for more to be made because somebody asked for their metadata. The header above says it,
 /// too.
@@ -58,8 +62,8 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     if by_id && asked.version < BY_ID || nameless && !by_id {
         return refuse(asked, request);
     }
-    let brokers = broker.brokers_for(asked);
-    broker.note_told(asked, &brokers);
+    let brokers = brokers_for(&broker.node, &broker.connections, asked);
+    note_told(&mut broker.connections, asked, &brokers);
     let brokers = brokers.into_iter();
     let mut response = MetadataResponse {
         brokers: brokers
@@ -91,9 +95,11 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     response.topics = match named {
         None => {
             let topics = broker.node.image.topics_by_name();
-            topics.map(|topic| broker.topic_metadata(topic)).collect()
+            topics
+                .map(|topic| topic_metadata(&broker.node, topic))
+                .collect()
         }
-        Some(topics) => broker.named_topics(asked, topics, may_create),
+        Some(topics) => named_topics(broker, asked, topics, may_create),
     };
     if request.include_topic_authorized_operations {
         let unknown_id = asked.code(ErrorCode::UnknownTopicId);
@@ -126,202 +132,185 @@ fn refuse(asked: &Asked, request: MetadataRequest) -> Answered {
     Ok(Answer::Reply(parts))
 }
 
-impl Broker {
-    /// The registered brokers, with where this client reaches them through the listener that it used. All run in one
-    /// machine, so without another address the others are where the client found this one, at their own ports.
-    pub(crate) fn brokers_for(&self, asked: &Asked) -> Vec<Reached> {
-        let config = &self.node.config;
-        let asker = self.connections.get(asked.connection);
-        let local = asker.map_or(config.between_brokers().address, |asker| asker.facts.local);
-        let listener = &config.listeners[asked.listener];
-        // klar's own clients run beside the brokers, where an advertised name may lead nowhere.
-        let is_beside_us = asker.is_some_and(|asker| asker.is_beside_us());
-        let advertised = listener.advertised.as_ref().filter(|_| !is_beside_us);
-        let host = advertised.and_then(|advertised| advertised.host.clone());
-        // A client of an IPv6 socket may have come over IPv4, and would not find ::ffff:127.0.0.1 again.
-        let host = host.unwrap_or_else(|| local.ip().to_canonical().to_string());
-        let place = |broker: &BrokerImage| {
-            let open = if broker.id == config.id {
-                local.port()
-            } else {
-                broker.port_of(&listener.name).unwrap_or(local.port())
-            };
-            let told = advertised.and_then(|advertised| advertised.port_of(broker.id));
-            Reached {
-                id: broker.id,
-                host: host.clone(),
-                port: i32::from(told.unwrap_or(open)),
-                rack: broker.rack.clone(),
-                fenced: broker.fenced,
-            }
+/// The registered brokers, with where this client reaches them through the listener that it used. All run in one
+/// machine, so without another address the others are where the client found this one, at their own ports.
+pub(super) fn brokers_for(node: &Node, connections: &Connections, asked: &Asked) -> Vec<Reached> {
+    let config = &node.config;
+    let asker = connections.get(asked.connection);
+    let local = asker.map_or(config.between_brokers().address, |asker| asker.facts.local);
+    let listener = &config.listeners[asked.listener];
+    // klar's own clients run beside the brokers, where an advertised name may lead nowhere.
+    let is_beside_us = asker.is_some_and(|asker| asker.is_beside_us());
+    let advertised = listener.advertised.as_ref().filter(|_| !is_beside_us);
+    let host = advertised.and_then(|advertised| advertised.host.clone());
+    // A client of an IPv6 socket may have come over IPv4, and would not find ::ffff:127.0.0.1 again.
+    let host = host.unwrap_or_else(|| local.ip().to_canonical().to_string());
+    let place = |broker: &BrokerImage| {
+        let open = if broker.id == config.id {
+            local.port()
+        } else {
+            broker.port_of(&listener.name).unwrap_or(local.port())
         };
-        self.node.image.brokers().map(place).collect()
-    }
-
-    /// Remembers where a client was told that the brokers are.
-    fn note_told(&mut self, asked: &Asked, brokers: &[Reached]) {
-        let told = brokers.iter().filter(|broker| !broker.fenced);
-        let told = told.map(|broker| (broker.id, address(&broker.host, broker.port)));
-        let told = told.collect();
-        if let Some(connection) = self.connections.get_mut(asked.connection) {
-            connection.on_told(asked.now, told);
+        let told = advertised.and_then(|advertised| advertised.port_of(broker.id));
+        Reached {
+            id: broker.id,
+            host: host.clone(),
+            port: i32::from(told.unwrap_or(open)),
+            rack: broker.rack.clone(),
+            fenced: broker.fenced,
         }
-    }
+    };
+    node.image.brokers().map(place).collect()
+}
 
-    /// Replicas on brokers that are fenced or not registered any more.
-    pub(super) fn offline_replicas(&self, partition: &PartitionImage) -> Vec<i32> {
-        let offline = |id: &&BrokerId| self.node.image.broker(**id).is_none_or(|b| b.fenced);
-        partition
-            .replicas
-            .iter()
-            .filter(offline)
-            .map(|id| id.0)
-            .collect()
+/// Remembers where a client was told that the brokers are.
+fn note_told(connections: &mut Connections, asked: &Asked, brokers: &[Reached]) {
+    let told = brokers.iter().filter(|broker| !broker.fenced);
+    let told = told.map(|broker| (broker.id, address(&broker.host, broker.port)));
+    let told = told.collect();
+    if let Some(connection) = connections.get_mut(asked.connection) {
+        connection.on_told(asked.now, told);
     }
+}
 
-    fn topic_metadata(&self, topic: &TopicImage) -> MetadataResponseTopic {
-        let partition = |(index, partition): (i32, &PartitionImage)| MetadataResponsePartition {
-            error_code: match partition.leader {
-                Some(_) => 0,
-                None => ErrorCode::LeaderNotAvailable.code(),
-            },
-            partition_index: index,
-            leader_id: partition.leader.map_or(-1, |leader| leader.0),
-            leader_epoch: partition.leader_epoch.0,
-            replica_nodes: partition.replicas.iter().map(|b| b.0).collect(),
-            isr_nodes: partition.isr.iter().map(|b| b.0).collect(),
-            offline_replicas: self.offline_replicas(partition),
-        };
-        MetadataResponseTopic {
-            name: Some(topic.name.clone()),
-            topic_id: topic.id,
-            is_internal: is_internal(&topic.name),
-            partitions: (0..).zip(&topic.partitions).map(partition).collect(),
-            topic_authorized_operations: OPERATIONS_NOT_ASKED,
-            ..MetadataResponseTopic::default()
+/// Replicas on brokers that are fenced or not registered any more.
+pub(super) fn offline_replicas(node: &Node, partition: &PartitionImage) -> Vec<i32> {
+    let offline = |id: &&BrokerId| node.image.broker(**id).is_none_or(|b| b.fenced);
+    partition
+        .replicas
+        .iter()
+        .filter(offline)
+        .map(|id| id.0)
+        .collect()
+}
+
+fn topic_metadata(node: &Node, topic: &TopicImage) -> MetadataResponseTopic {
+    let partition = |(index, partition): (i32, &PartitionImage)| MetadataResponsePartition {
+        error_code: match partition.leader {
+            Some(_) => 0,
+            None => ErrorCode::LeaderNotAvailable.code(),
+        },
+        partition_index: index,
+        leader_id: partition.leader.map_or(-1, |leader| leader.0),
+        leader_epoch: partition.leader_epoch.0,
+        replica_nodes: partition.replicas.iter().map(|b| b.0).collect(),
+        isr_nodes: partition.isr.iter().map(|b| b.0).collect(),
+        offline_replicas: offline_replicas(node, partition),
+    };
+    MetadataResponseTopic {
+        name: Some(topic.name.clone()),
+        topic_id: topic.id,
+        is_internal: is_internal(&topic.name),
+        partitions: (0..).zip(&topic.partitions).map(partition).collect(),
+        topic_authorized_operations: OPERATIONS_NOT_ASKED,
+        ..MetadataResponseTopic::default()
+    }
+}
+
+fn named_topics(
+    broker: &mut Broker,
+    asked: &Asked,
+    topics: Vec<MetadataRequestTopic>,
+    may_create: bool,
+) -> Vec<MetadataResponseTopic> {
+    // Who names one topic by its id gets no others by their names.
+    let by_id = topics.iter().any(is_by_id);
+    let mut seen = BTreeSet::new();
+    let mut may_create = may_create.then_some(MAX_CREATED_PER_REQUEST);
+    let mut found = Vec::with_capacity(topics.len());
+    for topic in topics {
+        let id = topic.topic_id;
+        let name = topic.name.filter(|_| !by_id);
+        if by_id && id == TopicId::ZERO || !seen.insert((name.clone(), id)) {
+            continue;
         }
+        found.push(match (name, broker.node.image.topic(id)) {
+            (Some(name), _) => topic_or_create(broker, asked, name, &mut may_create),
+            (None, Some(image)) => topic_metadata(&broker.node, image),
+            (None, None) => failed(asked, None, id, ErrorCode::UnknownTopicId),
+        });
     }
+    found
+}
 
-    fn named_topics(
-        &mut self,
-        asked: &Asked,
-        topics: Vec<MetadataRequestTopic>,
-        may_create: bool,
-    ) -> Vec<MetadataResponseTopic> {
-        // Who names one topic by its id gets no others by their names.
-        let by_id = topics.iter().any(is_by_id);
-        let mut seen = BTreeSet::new();
-        let mut may_create = may_create.then_some(MAX_CREATED_PER_REQUEST);
-        let mut found = Vec::with_capacity(topics.len());
-        for topic in topics {
-            let id = topic.topic_id;
-            let name = topic.name.filter(|_| !by_id);
-            if by_id && id == TopicId::ZERO || !seen.insert((name.clone(), id)) {
-                continue;
+fn topic_or_create(
+    broker: &mut Broker,
+    asked: &Asked,
+    name: String,
+    may_create: &mut Option<usize>,
+) -> MetadataResponseTopic {
+    if let Some(image) = broker.node.image.topic_named(&name) {
+        return topic_metadata(&broker.node, image);
+    }
+    let error = auto_create(broker, asked, &name, may_create).err();
+    match (error, broker.node.image.topic_named(&name)) {
+        (None, Some(image)) => topic_metadata(&broker.node, image),
+        (error, _) => {
+            let error = error.unwrap_or(ErrorCode::UnknownTopicOrPartition);
+            let connection = broker.connections.get_mut(asked.connection);
+            if let (ErrorCode::UnknownTopicOrPartition, Some(connection)) = (error, connection) {
+                connection.on_missing(&name);
             }
-            found.push(match (name, self.node.image.topic(id)) {
-                (Some(name), _) => self.topic_or_create(asked, name, &mut may_create),
-                (None, Some(image)) => self.topic_metadata(image),
-                (None, None) => failed(asked, None, id, ErrorCode::UnknownTopicId),
-            });
+            failed(asked, Some(name), TopicId::ZERO, error)
         }
-        found
     }
+}
 
-    fn topic_or_create(
-        &mut self,
-        asked: &Asked,
-        name: String,
-        may_create: &mut Option<usize>,
-    ) -> MetadataResponseTopic {
-        if let Some(image) = self.node.image.topic_named(&name) {
-            return self.topic_metadata(image);
-        }
-        let error = self.auto_create(asked, &name, may_create).err();
-        match (error, self.node.image.topic_named(&name)) {
-            (None, Some(image)) => self.topic_metadata(image),
-            (error, _) => {
-                let error = error.unwrap_or(ErrorCode::UnknownTopicOrPartition);
-                let connection = self.connections.get_mut(asked.connection);
-                if let (ErrorCode::UnknownTopicOrPartition, Some(connection)) = (error, connection)
-                {
-                    connection.on_missing(&name);
-                }
-                failed(asked, Some(name), TopicId::ZERO, error)
-            }
-        }
+fn auto_create(
+    broker: &mut Broker,
+    asked: &Asked,
+    name: &str,
+    may_create: &mut Option<usize>,
+) -> Result<(), ErrorCode> {
+    check_topic_name(name)
+        .map_err(|refusal| crate::control::error_codes::refusal_code(&refusal))?;
+    let enabled = broker.node.flag("auto.create.topics.enable");
+    let left = match may_create {
+        Some(left) if enabled && !is_internal(name) && room_for_topics(broker) => left,
+        _ => return Err(ErrorCode::UnknownTopicOrPartition),
+    };
+    *left = left.checked_sub(1).ok_or(ErrorCode::LeaderNotAvailable)?;
+    let topic = NewTopic {
+        name: name.to_owned(),
+        partitions: -1,
+        replication_factor: -1,
+        ..NewTopic::default()
+    };
+    if !broker.control.is_controller() {
+        // It comes with the metadata, and the client asks again.
+        broker
+            .control
+            .ask_for_topic(&broker.node, asked.now, &topic);
+        return Err(ErrorCode::LeaderNotAvailable);
     }
+    let id = broker.node.fresh_topic_id();
+    let created = create_topic(broker.control.facts(&broker.node), &topic, id);
+    let records = created.map_err(|refusal| match refusal {
+        // Somebody else has asked for it, and it is not committed yet.
+        Refusal::TopicExists(_) => ErrorCode::LeaderNotAvailable,
+        other => crate::control::error_codes::refusal_code(&other),
+    })?;
+    let who = broker.connections.who(asked);
+    let cause = format!("auto.create.topics.enable, metadata {who}");
+    commit(broker, asked.now, &records, &cause).map_err(|not_done| code_of(&not_done).0)?;
+    match broker.node.image.topic(id) {
+        Some(_) => Ok(()),
+        // It comes with the metadata once it is committed.
+        None => Err(ErrorCode::LeaderNotAvailable),
+    }
+}
 
-    fn auto_create(
-        &mut self,
-        asked: &Asked,
-        name: &str,
-        may_create: &mut Option<usize>,
-    ) -> Result<(), ErrorCode> {
-        check_topic_name(name).map_err(|refusal| super::refusal_code(&refusal))?;
-        let enabled = self.node.flag("auto.create.topics.enable");
-        let left = match may_create {
-            Some(left) if enabled && !is_internal(name) && self.room_for_topics() => left,
-            _ => return Err(ErrorCode::UnknownTopicOrPartition),
-        };
-        *left = left.checked_sub(1).ok_or(ErrorCode::LeaderNotAvailable)?;
-        let topic = NewTopic {
-            name: name.to_owned(),
-            partitions: -1,
-            replication_factor: -1,
-            ..NewTopic::default()
-        };
-        if !self.control.is_controller() {
-            // It comes with the metadata, and the client asks again.
-            self.control.ask_for_topic(&self.node, asked.now, &topic);
-            return Err(ErrorCode::LeaderNotAvailable);
-        }
-        let id = self.fresh_topic_id();
-        let created = create_topic(self.control.facts(&self.node), &topic, id);
-        let records = created.map_err(|refusal| match refusal {
-            // Somebody else has asked for it, and it is not committed yet.
-            Refusal::TopicExists(_) => ErrorCode::LeaderNotAvailable,
-            other => super::refusal_code(&other),
-        })?;
-        let who = self.connections.who(asked);
-        let cause = format!("auto.create.topics.enable, metadata {who}");
-        self.commit(asked.now, &records, &cause)
-            .map_err(|not_done| code_of(&not_done).0)?;
-        match self.node.image.topic(id) {
-            Some(_) => Ok(()),
-            // It comes with the metadata once it is committed.
-            None => Err(ErrorCode::LeaderNotAvailable),
-        }
+/// Whether the cluster has room for topics nobody made on purpose. Says so once when it has not.
+fn room_for_topics(broker: &mut Broker) -> bool {
+    let room = broker.node.image.topic_count() < MAX_TOPICS;
+    if !room && !broker.told_no_room {
+        broker.node.note(EventKind::LimitReached {
+            what: "topics for more to be made by auto.create.topics.enable".to_owned(),
+            limit: MAX_TOPICS as u64,
+        });
     }
-
-    /// Whether the cluster has room for topics nobody made on purpose. Says so once when it has not.
-    fn room_for_topics(&mut self) -> bool {
-        let room = self.node.image.topic_count() < MAX_TOPICS;
-        if !room && !self.told_no_room {
-            self.node.note(EventKind::LimitReached {
-                what: "topics for more to be made by auto.create.topics.enable".to_owned(),
-                limit: MAX_TOPICS as u64,
-            });
-        }
-        self.told_no_room = !room;
-        room
-    }
-
-    /// An id no topic has: neither all zeros nor one of Kafka's reserved first hundred.
-    pub(crate) fn fresh_topic_id(&mut self) -> TopicId {
-        use rand::Rng as _;
-        loop {
-            let mut bytes: [u8; 16] = self.node.random.random();
-            // The form of a random UUID, as Kafka's are.
-            bytes[6] = bytes[6] & 0x0f | 0x40;
-            bytes[8] = bytes[8] & 0x3f | 0x80;
-            let id = TopicId(bytes);
-            // Kafka avoids ids that print with a leading dash: tools take them for options.
-            if self.node.image.topic(id).is_none() && !id.to_string().starts_with('-') {
-                return id;
-            }
-        }
-    }
+    broker.told_no_room = !room;
+    room
 }
 
 fn failed(

@@ -4,20 +4,20 @@
 
 mod acls;
 mod add_offsets_to_txn;
-pub(super) mod add_partitions_to_txn;
+mod add_partitions_to_txn;
 mod alter_partition;
 mod alter_replica_log_dirs;
-pub(super) mod api_versions;
+pub(crate) mod api_versions;
 mod assign_replicas_to_dirs;
 mod brokers;
 mod client_quotas;
-pub(super) mod configs;
+mod configs;
 mod consumer_group_describe;
 mod consumer_group_heartbeat;
 mod create_partitions;
 mod create_topics;
 mod delete_groups;
-pub(super) mod delete_records;
+pub(crate) mod delete_records;
 mod delete_topics;
 mod describe_cluster;
 mod describe_configs;
@@ -30,13 +30,13 @@ mod describe_transactions;
 mod elect_leaders;
 mod end_txn;
 mod envelope;
-pub(super) mod fetch;
+mod fetch;
 mod fetch_bytes;
 mod fetch_log;
-mod fetch_wakeups;
+pub(crate) mod fetch_wakeups;
 mod find_coordinator;
 mod heartbeat;
-pub(super) mod init_producer_id;
+mod init_producer_id;
 mod join_group;
 mod leave_group;
 mod list_config_resources;
@@ -46,34 +46,31 @@ mod list_transactions;
 mod metadata;
 mod offset_commit;
 mod offset_delete;
-pub(super) mod offset_fetch;
+mod offset_fetch;
 mod offset_for_leader_epoch;
-pub(super) mod produce;
-mod produce_acks;
+pub(crate) mod produce;
+pub(crate) mod produce_acks;
 mod produce_refused;
-pub(super) mod produce_transactional;
+pub(crate) mod produce_transactional;
 mod quorum;
 mod reassignments;
 mod replica_fetch;
 mod scram_credentials;
 mod sync_group;
-pub(super) mod txn_offset_commit;
+mod txn_offset_commit;
 mod unregister_broker;
 mod update_features;
-pub(super) mod write_txn_markers;
+pub(crate) mod write_txn_markers;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::control::controller::NotDone;
+use crate::replicas::partition::Partition;
+use crate::request::{Answered, ApiRoute, Asked};
+use crate::state::Broker;
 use klar_base::ids::LeaderEpoch;
-use klar_state::metadata::decide::Refusal;
 use klar_storage::{AppendError, ReadError};
-
 use klar_wire::{ApiKey, ErrorCode, Reader};
-
-use super::Broker;
-use super::control::controller::NotDone;
-use super::dispatch::{Answered, ApiRoute, Asked};
-use super::replicas::partition::Partition;
 
 /// One API this broker answers, in all versions the wire has of it.
 pub(super) struct Row {
@@ -174,9 +171,6 @@ pub fn answered_apis() -> impl Iterator<Item = ApiKey> {
 /// Said of a change that was made but that not every live broker knows in time.
 const TOLD_LATE: &str = "The change is made, but not every live broker knew of it in time.";
 
-/// Why a change with a timeout of 0 is refused.
-const NO_TIME: &str = "A timeout of 0 ms leaves no time for the change.";
-
 /// Operations on a topic that a broker without an authorizer allows, as AclOperation bits: Read, Write,
 /// Create, Delete, Alter, Describe, DescribeConfigs, AlterConfigs.
 const TOPIC_OPERATIONS: i32 = 0b1101_1111_1000;
@@ -185,46 +179,6 @@ const TOPIC_OPERATIONS: i32 = 0b1101_1111_1000;
 const CLUSTER_OPERATIONS: i32 = 0b1_1111_1010_0000;
 /// What is written when nobody asked for the operations.
 const OPERATIONS_NOT_ASKED: i32 = i32::MIN;
-
-/// The error code and sentence for a change that was not carried out.
-pub(super) fn code_of(not_done: &NotDone) -> (ErrorCode, String) {
-    match not_done {
-        NotDone::Refused(refusal) => (refusal_code(refusal), refusal.to_string()),
-        NotDone::NotWritten(why) => (ErrorCode::KafkaStorageError, why.clone()),
-        NotDone::TooLate => (ErrorCode::RequestTimedOut, NO_TIME.to_owned()),
-    }
-}
-
-pub(super) fn refusal_code(refusal: &Refusal) -> ErrorCode {
-    match refusal {
-        Refusal::InvalidTopicName(_) => ErrorCode::InvalidTopicException,
-        Refusal::TopicExists(_) => ErrorCode::TopicAlreadyExists,
-        Refusal::UnknownTopic => ErrorCode::UnknownTopicOrPartition,
-        Refusal::UnknownTopicId => ErrorCode::UnknownTopicId,
-        Refusal::InvalidPartitions(_) => ErrorCode::InvalidPartitions,
-        Refusal::InvalidReplicationFactor(_) => ErrorCode::InvalidReplicationFactor,
-        Refusal::InvalidAssignment(_) => ErrorCode::InvalidReplicaAssignment,
-        Refusal::InvalidConfig(_) => ErrorCode::InvalidConfig,
-        Refusal::InvalidRequest(_) => ErrorCode::InvalidRequest,
-        Refusal::Policy(_) => ErrorCode::PolicyViolation,
-        Refusal::DeletionDisabled => ErrorCode::TopicDeletionDisabled,
-        Refusal::BrokerIdNotRegistered(_) => ErrorCode::BrokerIdNotRegistered,
-        Refusal::StaleBrokerEpoch(_) => ErrorCode::StaleBrokerEpoch,
-        Refusal::DuplicateBrokerRegistration(_) => ErrorCode::DuplicateBrokerRegistration,
-        Refusal::InvalidRegistration(_) => ErrorCode::InvalidRegistration,
-        Refusal::NotController => ErrorCode::NotController,
-        Refusal::FencedLeaderEpoch => ErrorCode::FencedLeaderEpoch,
-        Refusal::InvalidUpdateVersion => ErrorCode::InvalidUpdateVersion,
-        Refusal::IneligibleReplica(_) => ErrorCode::IneligibleReplica,
-        Refusal::ElectionNotNeeded => ErrorCode::ElectionNotNeeded,
-        Refusal::PreferredLeaderNotAvailable => ErrorCode::PreferredLeaderNotAvailable,
-        Refusal::EligibleLeadersNotAvailable => ErrorCode::EligibleLeadersNotAvailable,
-        Refusal::NoReassignmentInProgress => ErrorCode::NoReassignmentInProgress,
-        Refusal::UnacceptableCredential(_) => ErrorCode::UnacceptableCredential,
-        Refusal::UnsupportedMechanism => ErrorCode::UnsupportedSaslMechanism,
-        Refusal::NoCredential(_) => ErrorCode::ResourceNotFound,
-    }
-}
 
 fn read_code(error: &ReadError) -> ErrorCode {
     match error {

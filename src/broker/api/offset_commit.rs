@@ -5,6 +5,15 @@
 //!
 //! Differs from Apache Kafka: in nothing.
 
+use super::{joined, some_unknown};
+use crate::coordinator_steps::groups::{coordinated, on_shard};
+use crate::coordinator_steps::waits::answer_once_committed;
+use crate::coordinators::answers::{GroupAnswer, code_of};
+use crate::coordinators::groups::NotHere;
+use crate::coordinators::waits::Gate;
+use crate::node::Node;
+use crate::request::{Answer, Answered, Asked, check_lists};
+use crate::state::Broker;
 use klar_base::ids::{LeaderEpoch, Offset, PartitionIndex};
 use klar_state::group::{CommitAs, CommitOne, Refusal, Reply};
 use klar_state::metadata::TopicImage;
@@ -14,13 +23,6 @@ use klar_wire::messages::offset_commit::{
 };
 use klar_wire::{ErrorCode, Reader};
 
-use super::super::Broker;
-use super::super::coordinators::answers::{GroupAnswer, code_of};
-use super::super::coordinators::groups::NotHere;
-use super::super::coordinators::waits::Gate;
-use super::super::dispatch::{Answer, Answered, Asked, check_lists};
-use super::{joined, some_unknown};
-
 /// First version in which members of the new protocol commit with their member epoch.
 const MEMBER_EPOCHS: i16 = 9;
 /// First version that names topics by id.
@@ -29,12 +31,13 @@ const BY_ID: i16 = 10;
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = OffsetCommitRequest::decode(reader, asked.version)?;
     check_lists(request.topics.iter().map(|topic| topic.partitions.len()))?;
-    let here = match broker.coordinated(asked, &request.group_id) {
+    let here = match coordinated(broker, asked, &request.group_id) {
         Ok(index) => Ok(index),
         Err(NotHere::Refused(refusal)) => Err(refusal),
         Err(NotHere::Later) => return Ok(Answer::Later),
     };
-    let (response, commits, places) = broker.sorted_commits(asked.version >= BY_ID, &request);
+    let (response, commits, places) =
+        sorted_commits(&broker.node, asked.version >= BY_ID, &request);
     let by = CommitAs {
         member_id: &request.member_id,
         instance: request.group_instance_id.as_deref(),
@@ -42,13 +45,13 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
         knows_epochs: asked.version >= MEMBER_EPOCHS,
     };
     let committed = here.and_then(|index| {
-        broker.on_shard(asked, index, true, |shard, caller| {
+        on_shard(broker, asked, index, true, |shard, caller| {
             shard.commit(caller, &request.group_id, by, commits)
         })
     });
     let (codes, gates) = outcome(committed, places.len());
     let response = GroupAnswer::OffsetCommit(told(response, &places, &codes));
-    broker.answer_once_committed(asked, response, gates);
+    answer_once_committed(broker, asked, response, gates);
     Ok(Answer::Parked)
 }
 
@@ -87,48 +90,46 @@ pub(super) fn told(
 /// An answer that refuses unknown partitions; the commits for the others, which the group judges; their places in it.
 pub(super) type Sorted = (OffsetCommitResponse, Vec<CommitOne>, Vec<(usize, usize)>);
 
-impl Broker {
-    pub(super) fn sorted_commits(&self, by_id: bool, request: &OffsetCommitRequest) -> Sorted {
-        let mut response = OffsetCommitResponse::default();
-        let (mut commits, mut places) = (Vec::new(), Vec::new());
-        // Versions 2 to 4 have it.
-        let retention_ms = Some(request.retention_time_ms).filter(|ms| *ms != -1);
-        for topic in &request.topics {
-            let image = if by_id {
-                self.node.image.topic(topic.topic_id)
-            } else {
-                self.node.image.topic_named(&topic.name)
+pub(super) fn sorted_commits(node: &Node, by_id: bool, request: &OffsetCommitRequest) -> Sorted {
+    let mut response = OffsetCommitResponse::default();
+    let (mut commits, mut places) = (Vec::new(), Vec::new());
+    // Versions 2 to 4 have it.
+    let retention_ms = Some(request.retention_time_ms).filter(|ms| *ms != -1);
+    for topic in &request.topics {
+        let image = if by_id {
+            node.image.topic(topic.topic_id)
+        } else {
+            node.image.topic_named(&topic.name)
+        };
+        let mut answers = Vec::with_capacity(topic.partitions.len());
+        for one in &topic.partitions {
+            let partition_index = one.partition_index;
+            let error_code = match judge(by_id, image, one) {
+                Err(error) => error.code(),
+                Ok(image) => {
+                    places.push((response.topics.len(), answers.len()));
+                    commits.push(CommitOne {
+                        retention_ms,
+                        ..commit_of(by_id, image, one)
+                    });
+                    0
+                }
             };
-            let mut answers = Vec::with_capacity(topic.partitions.len());
-            for one in &topic.partitions {
-                let partition_index = one.partition_index;
-                let error_code = match judge(by_id, image, one) {
-                    Err(error) => error.code(),
-                    Ok(image) => {
-                        places.push((response.topics.len(), answers.len()));
-                        commits.push(CommitOne {
-                            retention_ms,
-                            ..commit_of(by_id, image, one)
-                        });
-                        0
-                    }
-                };
-                answers.push(OffsetCommitResponsePartition {
-                    partition_index,
-                    error_code,
-                });
-            }
-            if answers.is_empty() && image.is_some() {
-                continue;
-            }
-            response.topics.push(OffsetCommitResponseTopic {
-                name: topic.name.clone(),
-                topic_id: topic.topic_id,
-                partitions: answers,
+            answers.push(OffsetCommitResponsePartition {
+                partition_index,
+                error_code,
             });
         }
-        (response, commits, places)
+        if answers.is_empty() && image.is_some() {
+            continue;
+        }
+        response.topics.push(OffsetCommitResponseTopic {
+            name: topic.name.clone(),
+            topic_id: topic.topic_id,
+            partitions: answers,
+        });
     }
+    (response, commits, places)
 }
 
 fn judge<'a>(

@@ -2,6 +2,13 @@
 //!
 //! Differs from Apache Kafka: in nothing.
 
+use super::{joined, some_unknown};
+use crate::coordinator_steps::groups::{coordinated, on_shard};
+use crate::coordinator_steps::waits::answer_once_committed;
+use crate::coordinators::answers::{GroupAnswer, code_of, refusal_code};
+use crate::coordinators::groups::NotHere;
+use crate::request::{Answer, Answered, Asked, check_lists};
+use crate::state::Broker;
 use klar_base::ids::PartitionIndex;
 use klar_state::group::{Refusal, Reply};
 use klar_wire::messages::offset_delete::{
@@ -9,12 +16,6 @@ use klar_wire::messages::offset_delete::{
     OffsetDeleteResponseTopic,
 };
 use klar_wire::{ErrorCode, Reader};
-
-use super::super::Broker;
-use super::super::coordinators::answers::{GroupAnswer, code_of, refusal_code};
-use super::super::coordinators::groups::NotHere;
-use super::super::dispatch::{Answer, Answered, Asked, check_lists};
-use super::{joined, some_unknown};
 
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = OffsetDeleteRequest::decode(reader, asked.version)?;
@@ -26,7 +27,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
         };
         GroupAnswer::OffsetDelete(response).send(asked)
     };
-    let index = match broker.coordinated(asked, &request.group_id) {
+    let index = match coordinated(broker, asked, &request.group_id) {
         Ok(index) => index,
         Err(NotHere::Later) => return Ok(Answer::Later),
         Err(NotHere::Refused(refusal)) => return refuse(refusal),
@@ -58,7 +59,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
             partitions,
         });
     }
-    let deleted = broker.on_shard(asked, index, true, |shard, caller| {
+    let deleted = on_shard(broker, asked, index, true, |shard, caller| {
         shard.delete_offsets(caller, &request.group_id, &named)
     });
     let (results, gate) = match deleted {
@@ -78,6 +79,11 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
             topic.partitions.extend(more.partitions);
         });
     }
-    broker.answer_once_committed(asked, GroupAnswer::OffsetDelete(response), vec![gate]);
+    answer_once_committed(
+        broker,
+        asked,
+        GroupAnswer::OffsetDelete(response),
+        vec![gate],
+    );
     Ok(Answer::Parked)
 }

@@ -7,6 +7,14 @@
 //! Differs from Apache Kafka: a request may name 10 groups twice, and in each group 10 partitions with metadata; further
 //! duplicates get INVALID_REQUEST.
 
+use crate::coordinator_steps::groups::coordinated;
+use crate::coordinator_steps::waits::answer_once_committed;
+use crate::coordinators::answers::{GroupAnswer, refusal_code};
+use crate::coordinators::groups::{Groups, Named, NotHere};
+use crate::coordinators::waits::Gate;
+use crate::node::Node;
+use crate::request::{Answer, Answered, Asked, check_lists};
+use crate::state::Broker;
 use klar_base::ids::{Offset, TopicId};
 use klar_state::group::{Committed, Refusal};
 use klar_wire::messages::offset_fetch::{
@@ -15,12 +23,6 @@ use klar_wire::messages::offset_fetch::{
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };
 use klar_wire::{ErrorCode, Reader};
-
-use super::super::Broker;
-use super::super::coordinators::answers::{GroupAnswer, refusal_code};
-use super::super::coordinators::groups::{Named, NotHere};
-use super::super::coordinators::waits::Gate;
-use super::super::dispatch::{Answer, Answered, Asked, check_lists};
 
 /// First version that asks for several groups.
 const BATCHED: i16 = 8;
@@ -41,7 +43,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
         .iter()
         .flat_map(|group| group.topics.iter().flatten());
     check_lists(named.map(|topic| topic.partition_indexes.len()))?;
-    super::super::dispatch::check_entries(groups.len())?;
+    crate::request::check_entries(groups.len())?;
     let named_before = if asked.version < WHOLE_ERROR {
         groups[0].topics.clone().unwrap_or_default()
     } else {
@@ -53,11 +55,19 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     for group in groups {
         let place = response.groups.len();
         let here = named.take(group.group_id.clone()).map_err(NotHere::from);
-        let here = here.and_then(|()| broker.coordinated(asked, &group.group_id));
+        let here = here.and_then(|()| coordinated(broker, asked, &group.group_id));
         let told = match here {
             Err(NotHere::Later) => return Ok(Answer::Later),
             Err(NotHere::Refused(refusal)) => Err(refusal),
-            Ok(index) => broker.committed_by(asked, index, place, &group, stable),
+            Ok(index) => committed_by(
+                &broker.node,
+                &broker.groups,
+                asked,
+                index,
+                place,
+                &group,
+                stable,
+            ),
         };
         let (topics, error_code) = match told {
             Ok((topics, gate)) => {
@@ -77,7 +87,7 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     } else {
         unbatched(response, asked.version, &named_before)
     };
-    broker.answer_once_committed(asked, GroupAnswer::OffsetFetch(response), gates);
+    answer_once_committed(broker, asked, GroupAnswer::OffsetFetch(response), gates);
     Ok(Answer::Parked)
 }
 
@@ -141,116 +151,100 @@ fn unbatched(
     response
 }
 
-/// Says of an answer of old that it did not come to be.
-pub(crate) fn fail(response: &mut OffsetFetchResponse, code: i16) {
-    response.error_code = code;
-    let topics = response.topics.iter_mut();
-    for partition in topics.flat_map(|topic| &mut topic.partitions) {
-        partition.error_code = code;
-        partition.committed_offset = -1;
-    }
+fn committed_by(
+    node: &Node,
+    groups: &Groups,
+    asked: &Asked,
+    index: i32,
+    place: usize,
+    group: &OffsetFetchRequestGroup,
+    stable: bool,
+) -> Result<(Vec<OffsetFetchResponseTopics>, Gate), Refusal> {
+    let name = &group.group_id;
+    let (member, epoch) = (group.member_id.as_deref(), group.member_epoch);
+    let (allowed, _) =
+        groups.read_shard(index, place, |shard| shard.may_fetch(name, member, epoch))?;
+    allowed?;
+    let Some(topics) = &group.topics else {
+        let all = groups.read_shard(index, place, |shard| {
+            let all = shard.all_committed(name).into_iter();
+            let all = all.map(|(topic, index, committed)| {
+                let told = if stable && shard.is_unstable(name, &topic, index) {
+                    unstable(index)
+                } else {
+                    told(index, Some(&committed))
+                };
+                (topic, told)
+            });
+            all.collect()
+        })?;
+        let (all, gate) = all;
+        return Ok((everything(node, asked, all), gate));
+    };
+    let (told, gate) = groups.read_shard(index, place, |shard| {
+        let mut said = Named::nothing();
+        let mut one = |topic: &OffsetFetchRequestTopics| {
+            let known = if asked.version >= BY_ID {
+                node.image.topic(topic.topic_id).map(|t| t.name.clone())
+            } else {
+                Some(topic.name.clone())
+            };
+            let partitions = topic.partition_indexes.iter();
+            let partition = |index: &i32| match &known {
+                Some(known) if stable && shard.is_unstable(name, known, *index) => unstable(*index),
+                Some(known) => {
+                    let committed = shard.committed(name, known, *index);
+                    let long = committed.is_some_and(|c| !c.metadata.is_empty());
+                    if long && said.take((known.clone(), *index)).is_err() {
+                        OffsetFetchResponsePartitions {
+                            error_code: ErrorCode::InvalidRequest.code(),
+                            ..told(*index, None)
+                        }
+                    } else {
+                        told(*index, committed)
+                    }
+                }
+                None => OffsetFetchResponsePartitions {
+                    error_code: ErrorCode::UnknownTopicId.code(),
+                    ..told(*index, None)
+                },
+            };
+            OffsetFetchResponseTopics {
+                name: topic.name.clone(),
+                topic_id: topic.topic_id,
+                partitions: partitions.map(partition).collect(),
+            }
+        };
+        topics.iter().map(&mut one).collect()
+    })?;
+    Ok((told, gate))
 }
 
-impl Broker {
-    fn committed_by(
-        &self,
-        asked: &Asked,
-        index: i32,
-        place: usize,
-        group: &OffsetFetchRequestGroup,
-        stable: bool,
-    ) -> Result<(Vec<OffsetFetchResponseTopics>, Gate), Refusal> {
-        let name = &group.group_id;
-        let (member, epoch) = (group.member_id.as_deref(), group.member_epoch);
-        let (allowed, _) =
-            self.read_shard(index, place, |shard| shard.may_fetch(name, member, epoch))?;
-        allowed?;
-        let Some(topics) = &group.topics else {
-            let all = self.read_shard(index, place, |shard| {
-                let all = shard.all_committed(name).into_iter();
-                let all = all.map(|(topic, index, committed)| {
-                    let told = if stable && shard.is_unstable(name, &topic, index) {
-                        unstable(index)
-                    } else {
-                        told(index, Some(&committed))
-                    };
-                    (topic, told)
-                });
-                all.collect()
-            })?;
-            let (all, gate) = all;
-            return Ok((self.everything(asked, all), gate));
-        };
-        let (told, gate) = self.read_shard(index, place, |shard| {
-            let mut said = Named::nothing();
-            let mut one = |topic: &OffsetFetchRequestTopics| {
-                let known = if asked.version >= BY_ID {
-                    self.node
-                        .image
-                        .topic(topic.topic_id)
-                        .map(|t| t.name.clone())
-                } else {
-                    Some(topic.name.clone())
-                };
-                let partitions = topic.partition_indexes.iter();
-                let partition = |index: &i32| match &known {
-                    Some(known) if stable && shard.is_unstable(name, known, *index) => {
-                        unstable(*index)
-                    }
-                    Some(known) => {
-                        let committed = shard.committed(name, known, *index);
-                        let long = committed.is_some_and(|c| !c.metadata.is_empty());
-                        if long && said.take((known.clone(), *index)).is_err() {
-                            OffsetFetchResponsePartitions {
-                                error_code: ErrorCode::InvalidRequest.code(),
-                                ..told(*index, None)
-                            }
-                        } else {
-                            told(*index, committed)
-                        }
-                    }
-                    None => OffsetFetchResponsePartitions {
-                        error_code: ErrorCode::UnknownTopicId.code(),
-                        ..told(*index, None)
-                    },
-                };
-                OffsetFetchResponseTopics {
-                    name: topic.name.clone(),
-                    topic_id: topic.topic_id,
-                    partitions: partitions.map(partition).collect(),
-                }
-            };
-            topics.iter().map(&mut one).collect()
-        })?;
-        Ok((told, gate))
-    }
-
-    /// All of a group's offsets, by topic.
-    fn everything(
-        &self,
-        asked: &Asked,
-        all: Vec<(String, OffsetFetchResponsePartitions)>,
-    ) -> Vec<OffsetFetchResponseTopics> {
-        let mut topics: Vec<OffsetFetchResponseTopics> = Vec::new();
-        for (name, partition) in all {
-            let id = self.node.image.topic_named(&name).map(|topic| topic.id);
-            if asked.version >= BY_ID && id.is_none() {
-                // It is gone, and without an id it cannot be named.
-                continue;
-            }
-            if topics.last().is_none_or(|topic| topic.name != name) {
-                topics.push(OffsetFetchResponseTopics {
-                    name,
-                    topic_id: id.unwrap_or(TopicId::ZERO),
-                    ..OffsetFetchResponseTopics::default()
-                });
-            }
-            if let Some(topic) = topics.last_mut() {
-                topic.partitions.push(partition);
-            }
+/// All of a group's offsets, by topic.
+fn everything(
+    node: &Node,
+    asked: &Asked,
+    all: Vec<(String, OffsetFetchResponsePartitions)>,
+) -> Vec<OffsetFetchResponseTopics> {
+    let mut topics: Vec<OffsetFetchResponseTopics> = Vec::new();
+    for (name, partition) in all {
+        let id = node.image.topic_named(&name).map(|topic| topic.id);
+        if asked.version >= BY_ID && id.is_none() {
+            // It is gone, and without an id it cannot be named.
+            continue;
         }
-        topics
+        if topics.last().is_none_or(|topic| topic.name != name) {
+            topics.push(OffsetFetchResponseTopics {
+                name,
+                topic_id: id.unwrap_or(TopicId::ZERO),
+                ..OffsetFetchResponseTopics::default()
+            });
+        }
+        if let Some(topic) = topics.last_mut() {
+            topic.partitions.push(partition);
+        }
     }
+    topics
 }
 
 /// The answer while a transaction may change what is committed.

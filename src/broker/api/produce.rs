@@ -18,7 +18,24 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use klar_base::ids::{ConnectionId, LeaderEpoch, Offset, PartitionIndex, Time, TopicId};
+
+use super::append_code;
+use super::metadata::brokers_for;
+use super::produce_acks::wait_for_replicas;
+use super::produce_refused::Refused;
+use super::produce_transactional::{check_joined, produce_in_transaction, transaction_of};
+use crate::connections::Connections;
+use crate::joining::Joined;
+use crate::node::Node;
+use crate::parked::Waiting;
+use crate::parked::produce::{Pending, ProduceWait, Sent};
+use crate::partition_key::PartitionKey;
+use crate::replicas::Replicas;
+use crate::replicas::partition::Role;
+use crate::request::{Answer, Answered, Asked, check_lists};
+use crate::responses::conclude;
+use crate::state::Broker;
+use klar_base::ids::{ConnectionId, LeaderEpoch, Offset, PartitionIndex, TopicId};
 use klar_base::plants::{Plant, planted};
 use klar_state::metadata::TopicSettings;
 use klar_state::metadata::decide::is_internal;
@@ -32,15 +49,6 @@ use klar_wire::records::{
 };
 use klar_wire::{ErrorCode, Reader};
 
-use super::super::Broker;
-use super::super::dispatch::{Answer, Answered, Asked, check_lists};
-use super::super::joining::Joined;
-use super::super::parked::Waiting;
-use super::super::replicas::partition::{PartitionKey, Role};
-use super::append_code;
-use super::produce_refused::Refused;
-use super::produce_transactional::transaction_of;
-
 /// First version that names topics by id.
 const BY_ID: i16 = 13;
 /// First version whose clients know zstd (KIP-110).
@@ -49,31 +57,6 @@ const KNOWS_ZSTD: i16 = 7;
 const ALL_IN_SYNC: i16 = -1;
 /// First version that can say who leads instead (KIP-951).
 const SAYS_LEADER: i16 = 10;
-
-/// A produce whose records are in the log and whose answer waits for the sync or for replicas.
-#[derive(Debug)]
-pub(crate) struct ProduceWait {
-    pub(super) asked: Asked,
-    pub(super) acks: i16,
-    pub(super) response: ProduceResponse,
-    /// What replicas do not have yet.
-    pub(super) pending: Vec<Pending>,
-    /// When it stops waiting for replicas.
-    pub(super) deadline: Option<Time>,
-    /// The partitions that wake it.
-    pub(crate) waits_at: Vec<PartitionKey>,
-}
-
-/// Records that all in-sync replicas must have.
-#[derive(Debug)]
-pub(super) struct Pending {
-    pub key: PartitionKey,
-    pub leader_epoch: LeaderEpoch,
-    /// Where they end.
-    pub next: Offset,
-    /// Their topic and partition in the answer.
-    pub place: (usize, usize),
-}
 
 /// One partition's batch as it is in the log.
 struct Stored {
@@ -85,13 +68,6 @@ struct Stored {
     next: Offset,
     /// Its bytes are not synced yet.
     unsynced: bool,
-}
-
-/// A request, and how long the frame was that its records lie in.
-#[derive(Debug)]
-pub(super) struct Sent {
-    pub request: ProduceRequest,
-    pub frame_bytes: usize,
 }
 
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
@@ -106,18 +82,18 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     // Lets go of the frame, so that records nobody else holds are changed in place instead of copied.
     *reader = Reader::new(Bytes::new());
     drop_repeats(&mut request.topic_data);
-    let transaction = transaction_of(broker, &request, asked.version);
+    let transaction = transaction_of(&broker.node, &broker.replicas, &request, asked.version);
     let sent = Sent {
         request,
         frame_bytes,
     };
     match transaction {
-        Ok(None) => broker.produce(asked, sent, &Joined::default()),
-        Ok(Some(who)) => broker.produce_in_transaction(asked, sent, who),
+        Ok(None) => produce(broker, asked, sent, &Joined::default()),
+        Ok(Some(who)) => produce_in_transaction(broker, asked, sent, who),
         Err(refused) => {
             let acks = sent.request.acks;
             let response = sent.refused(asked, &refused);
-            broker.finish_produce(asked, acks, &response)
+            finish_produce(broker, asked, acks, &response)
         }
     }
 }
@@ -204,287 +180,300 @@ fn apart(records: Bytes, frame_bytes: usize) -> Bytes {
     }
 }
 
-impl Broker {
-    /// Appends what may be appended, and answers once that is safe. `joined`: where a transaction may write.
-    pub(super) fn produce(&mut self, asked: &Asked, sent: Sent, joined: &Joined) -> Answered {
-        let (request, frame_bytes) = (sent.request, sent.frame_bytes);
-        let acks = request.acks;
-        let mut response = ProduceResponse::default();
-        let mut unsynced = false;
-        let mut pending = Vec::new();
-        let mut budget = CheckBudget::default();
-        for topic in request.topic_data {
-            let id = self.produced_topic(asked.version, &topic);
-            let mut partition_responses = Vec::with_capacity(topic.partition_data.len());
-            for partition in topic.partition_data {
-                let index = partition.index;
-                let done = id.map_err(Refused::from).and_then(|id| {
-                    let records = apart(partition.records.unwrap_or_default(), frame_bytes);
-                    let way = (acks, joined);
-                    self.append_produced(asked, (id, index), records, way, &mut budget)
-                });
-                if let (Ok(stored), Ok(id), ALL_IN_SYNC) = (&done, id, acks) {
-                    pending.push(Pending {
-                        key: (id, index),
-                        leader_epoch: stored.leader_epoch,
-                        next: stored.next,
-                        place: (response.responses.len(), partition_responses.len()),
-                    });
-                }
-                unsynced |= done.as_ref().is_ok_and(|stored| stored.unsynced);
-                partition_responses.push(match done {
-                    Ok(stored) => stored.response(index),
-                    Err(refused) => refused.response(asked, index),
+/// Appends what may be appended, and answers once that is safe. `joined`: where a transaction may write.
+pub(super) fn produce(broker: &mut Broker, asked: &Asked, sent: Sent, joined: &Joined) -> Answered {
+    let (request, frame_bytes) = (sent.request, sent.frame_bytes);
+    let acks = request.acks;
+    let mut response = ProduceResponse::default();
+    let mut unsynced = false;
+    let mut pending = Vec::new();
+    let mut budget = CheckBudget::default();
+    for topic in request.topic_data {
+        let id = produced_topic(&broker.node, &broker.replicas, asked.version, &topic);
+        let mut partition_responses = Vec::with_capacity(topic.partition_data.len());
+        for partition in topic.partition_data {
+            let index = partition.index;
+            let done = id.map_err(Refused::from).and_then(|id| {
+                let records = apart(partition.records.unwrap_or_default(), frame_bytes);
+                let way = (acks, joined);
+                append_produced(broker, asked, (id, index), records, way, &mut budget)
+            });
+            if let (Ok(stored), Ok(id), ALL_IN_SYNC) = (&done, id, acks) {
+                pending.push(Pending {
+                    key: (id, index),
+                    leader_epoch: stored.leader_epoch,
+                    next: stored.next,
+                    place: (response.responses.len(), partition_responses.len()),
                 });
             }
-            response.responses.push(TopicProduceResponse {
-                name: topic.name,
-                topic_id: topic.topic_id,
-                partition_responses,
+            unsynced |= done.as_ref().is_ok_and(|stored| stored.unsynced);
+            partition_responses.push(match done {
+                Ok(stored) => stored.response(index),
+                Err(refused) => refused.response(asked, index),
             });
         }
-        self.name_the_leader(asked, &mut response);
-        if !pending.is_empty() {
-            let mut wait = ProduceWait::new(asked, acks, response);
-            wait.waits_at = pending.iter().map(|one| one.key).collect();
-            wait.pending = pending;
-            let timeout_ms = i64::from(request.timeout_ms.max(0));
-            wait.deadline = Some(asked.now.plus_ms(timeout_ms));
-            return self.wait_for_replicas(wait);
-        }
-        let waits = self.replicas.flushes.holds_acks() && !planted(Plant::AcksUnsynced);
-        if unsynced && acks != 0 && waits {
-            let wait = ProduceWait::new(asked, acks, response);
-            let waiting = Waiting::Produce(Box::new(wait));
-            self.parked.put(asked.connection, None, waiting);
-            self.replicas.flushes.wait_for_next(asked.connection);
-            return Ok(Answer::Parked);
-        }
-        self.finish_produce(asked, acks, &response)
+        response.responses.push(TopicProduceResponse {
+            name: topic.name,
+            topic_id: topic.topic_id,
+            partition_responses,
+        });
     }
-
-    /// The answer to a produce that is done.
-    pub(super) fn finish_produce(
-        &mut self,
-        asked: &Asked,
-        acks: i16,
-        response: &ProduceResponse,
-    ) -> Answered {
-        let topics = response.responses.iter();
-        let partitions = topics.flat_map(|topic| &topic.partition_responses);
-        let failed = partitions.filter(|partition| partition.error_code != 0);
-        self.totals.failed_produces += failed.count() as u64;
-        if acks != 0 {
-            self.replicas
-                .tell_first_acks(&mut self.node, asked.version >= BY_ID, response);
-            let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
-            return Ok(Answer::Reply(parts));
-        }
-        let partitions = response
-            .responses
-            .iter()
-            .flat_map(|t| &t.partition_responses);
-        let mut failed = partitions.filter(|partition| partition.error_code != 0);
-        Ok(match failed.next() {
-            Some(partition) => Answer::Close(format!(
-                "a produce with acks=0 failed with {}, and closing is the only way to say so",
-                ErrorCode::from_code(partition.error_code).map_or("an error", ErrorCode::name)
-            )),
-            None => Answer::Silent,
-        })
+    name_the_leader(&broker.node, &broker.connections, asked, &mut response);
+    if !pending.is_empty() {
+        let mut wait = ProduceWait::new(asked, acks, response);
+        wait.waits_at = pending.iter().map(|one| one.key).collect();
+        wait.pending = pending;
+        let timeout_ms = i64::from(request.timeout_ms.max(0));
+        wait.deadline = Some(asked.now.plus_ms(timeout_ms));
+        return wait_for_replicas(broker, wait);
     }
-
-    pub(super) fn produced_topic(
-        &self,
-        version: i16,
-        topic: &TopicProduceData,
-    ) -> Result<TopicId, ErrorCode> {
-        if version >= BY_ID {
-            let known = self.replicas.topics.contains_key(&topic.topic_id);
-            return known
-                .then_some(topic.topic_id)
-                .ok_or(ErrorCode::UnknownTopicId);
-        }
-        let image = self.node.image.topic_named(&topic.name);
-        image
-            .map(|topic| topic.id)
-            .ok_or(ErrorCode::UnknownTopicOrPartition)
+    let waits = broker.replicas.flushes.holds_acks() && !planted(Plant::AcksUnsynced);
+    if unsynced && acks != 0 && waits {
+        let wait = ProduceWait::new(asked, acks, response);
+        let waiting = Waiting::Produce(Box::new(wait));
+        broker.parked.put(asked.connection, None, waiting);
+        broker.replicas.flushes.wait_for_next(asked.connection);
+        return Ok(Answer::Parked);
     }
+    finish_produce(broker, asked, acks, &response)
+}
 
-    /// Appends one partition's batch if it may be.
-    fn append_produced(
-        &mut self,
-        asked: &Asked,
-        key: PartitionKey,
-        records: Bytes,
-        (acks, joined): (i16, &Joined),
-        budget: &mut CheckBudget,
-    ) -> Result<Stored, Refused> {
-        let unknown = ErrorCode::UnknownTopicOrPartition;
-        let topic = self.replicas.topics.get(&key.0).ok_or(unknown)?;
-        let partition = topic.partition(key.1).ok_or(unknown)?;
-        let batch = only_batch(&records)?;
-        let codec = batch.header().codec();
-        let transactional = batch.header().is_transactional() && batch.header().has_producer();
-        if codec == Ok(Codec::Zstd) && asked.version < KNOWS_ZSTD {
-            return Err(ErrorCode::UnsupportedCompressionType.into());
-        }
-        if !(ALL_IN_SYNC..=1).contains(&acks) {
-            return Err(ErrorCode::InvalidRequiredAcks.into());
-        }
-        if is_internal(&topic.name) {
-            let why = format!("Cannot append to internal topic {}", topic.name);
-            return Err(Refused::because(ErrorCode::InvalidTopicException, why));
-        }
-        if !partition.role.leads() {
-            return Err(ErrorCode::NotLeaderOrFollower.into());
-        }
-        if transactional && partition.log.is_some() {
-            self.check_joined(asked, key, joined)?;
-        }
-        let log_start = partition.log.as_ref().map_or(Offset::NONE, Log::log_start);
-        self.append_as_leader(asked, key, records, acks, budget)
-            .map_err(|refused| refused.by_leader(log_start))
+/// The answer to a produce that is done.
+pub(super) fn finish_produce(
+    broker: &mut Broker,
+    asked: &Asked,
+    acks: i16,
+    response: &ProduceResponse,
+) -> Answered {
+    let topics = response.responses.iter();
+    let partitions = topics.flat_map(|topic| &topic.partition_responses);
+    let failed = partitions.filter(|partition| partition.error_code != 0);
+    broker.totals.failed_produces += failed.count() as u64;
+    if acks != 0 {
+        broker
+            .replicas
+            .tell_first_acks(&mut broker.node, asked.version >= BY_ID, response);
+        let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
+        return Ok(Answer::Reply(parts));
     }
+    let partitions = response
+        .responses
+        .iter()
+        .flat_map(|t| &t.partition_responses);
+    let mut failed = partitions.filter(|partition| partition.error_code != 0);
+    Ok(match failed.next() {
+        Some(partition) => Answer::Close(format!(
+            "a produce with acks=0 failed with {}, and closing is the only way to say so",
+            ErrorCode::from_code(partition.error_code).map_or("an error", ErrorCode::name)
+        )),
+        None => Answer::Silent,
+    })
+}
 
-    /// Validates and appends the batch for a partition that this broker leads.
-    fn append_as_leader(
-        &mut self,
-        asked: &Asked,
-        key: PartitionKey,
-        records: Bytes,
-        acks: i16,
-        budget: &mut CheckBudget,
-    ) -> Result<Stored, Refused> {
-        let unknown = ErrorCode::UnknownTopicOrPartition;
-        let topic = self.replicas.topics.get_mut(&key.0).ok_or(unknown)?;
-        let settings = &topic.settings;
-        if let Some(Role::Leader(leader)) = topic.partition(key.1).map(|one| &one.role)
-            && acks == ALL_IN_SYNC
-        {
-            let enough = leader.judge_append();
-            let code = ErrorCode::NotEnoughReplicas;
-            enough.map_err(|too_few| Refused::because(code, too_few.to_string()))?;
+pub(super) fn produced_topic(
+    node: &Node,
+    replicas: &Replicas,
+    version: i16,
+    topic: &TopicProduceData,
+) -> Result<TopicId, ErrorCode> {
+    if version >= BY_ID {
+        let known = replicas.topics.contains_key(&topic.topic_id);
+        return known
+            .then_some(topic.topic_id)
+            .ok_or(ErrorCode::UnknownTopicId);
+    }
+    let image = node.image.topic_named(&topic.name);
+    image
+        .map(|topic| topic.id)
+        .ok_or(ErrorCode::UnknownTopicOrPartition)
+}
+
+/// Appends one partition's batch if it may be.
+fn append_produced(
+    broker: &mut Broker,
+    asked: &Asked,
+    key: PartitionKey,
+    records: Bytes,
+    (acks, joined): (i16, &Joined),
+    budget: &mut CheckBudget,
+) -> Result<Stored, Refused> {
+    let unknown = ErrorCode::UnknownTopicOrPartition;
+    let topic = broker.replicas.topics.get(&key.0).ok_or(unknown)?;
+    let partition = topic.partition(key.1).ok_or(unknown)?;
+    let batch = only_batch(&records)?;
+    let codec = batch.header().codec();
+    let transactional = batch.header().is_transactional() && batch.header().has_producer();
+    if codec == Ok(Codec::Zstd) && asked.version < KNOWS_ZSTD {
+        return Err(ErrorCode::UnsupportedCompressionType.into());
+    }
+    if !(ALL_IN_SYNC..=1).contains(&acks) {
+        return Err(ErrorCode::InvalidRequiredAcks.into());
+    }
+    if is_internal(&topic.name) {
+        let why = format!("Cannot append to internal topic {}", topic.name);
+        return Err(Refused::because(ErrorCode::InvalidTopicException, why));
+    }
+    if !partition.role.leads() {
+        return Err(ErrorCode::NotLeaderOrFollower.into());
+    }
+    if transactional && partition.log.is_some() {
+        check_joined(asked, key, joined)?;
+    }
+    let log_start = partition.log.as_ref().map_or(Offset::NONE, Log::log_start);
+    append_as_leader(broker, asked, key, records, acks, budget)
+        .map_err(|refused| refused.by_leader(log_start))
+}
+
+/// Validates and appends the batch for a partition that this broker leads.
+fn append_as_leader(
+    broker: &mut Broker,
+    asked: &Asked,
+    key: PartitionKey,
+    records: Bytes,
+    acks: i16,
+    budget: &mut CheckBudget,
+) -> Result<Stored, Refused> {
+    let unknown = ErrorCode::UnknownTopicOrPartition;
+    let topic = broker.replicas.topics.get_mut(&key.0).ok_or(unknown)?;
+    let settings = &topic.settings;
+    if let Some(Role::Leader(leader)) = topic.partition(key.1).map(|one| &one.role)
+        && acks == ALL_IN_SYNC
+    {
+        let enough = leader.judge_append();
+        let code = ErrorCode::NotEnoughReplicas;
+        enough.map_err(|too_few| Refused::because(code, too_few.to_string()))?;
+    }
+    let header = validate_within(&records, &rules(settings, asked.now.as_ms()), budget)?;
+    let records = stored(records, settings, budget)?;
+    let partition = topic.partition_mut(key.1).ok_or(unknown)?;
+    let Some(log) = partition.log.as_mut() else {
+        let mut refused = Refused::from(ErrorCode::KafkaStorageError);
+        refused.why = partition.trouble.clone();
+        return Err(refused);
+    };
+    let bytes = records.len();
+    let records = with_latest_timestamp(records, header.max_timestamp_ms);
+    let leader_epoch = partition.leader_epoch;
+    let appended = log.append(
+        &mut *broker.node.disk,
+        asked.now,
+        records,
+        partition.leader_epoch,
+    );
+    let (log_start, synced) = (log.log_start().0, log.recovery_point());
+    let appended = match appended {
+        Ok(appended) => appended,
+        Err(error) => {
+            broker
+                .replicas
+                .take_log_notes(&mut broker.node, asked.now, key);
+            return Err(Refused::because(append_code(&error), error.to_string()));
         }
-        let header = validate_within(&records, &rules(settings, asked.now.as_ms()), budget)?;
-        let records = stored(records, settings, budget)?;
-        let partition = topic.partition_mut(key.1).ok_or(unknown)?;
-        let Some(log) = partition.log.as_mut() else {
-            let mut refused = Refused::from(ErrorCode::KafkaStorageError);
-            refused.why = partition.trouble.clone();
-            return Err(refused);
+    };
+    let unsynced = appended.last >= synced;
+    if appended.duplicate && unsynced {
+        // Its first answer may have been lost with a sync that is still under way.
+        broker.replicas.flushes.note_dirty(asked.now, key);
+    } else if !appended.duplicate {
+        let count = u64::try_from(header.record_count).unwrap_or(0);
+        broker.totals.records_in += count;
+        broker.totals.bytes_in += bytes as u64;
+        broker
+            .replicas
+            .on_appended(&mut broker.node, asked.now, key, count, bytes);
+    }
+    Ok(Stored {
+        base_offset: appended.base.0,
+        log_append_time_ms: appended.log_append_time_ms,
+        log_start_offset: log_start,
+        leader_epoch,
+        next: appended.last + 1,
+        unsynced,
+    })
+}
+
+/// Says who leads where a client asked the wrong broker (KIP-951).
+fn name_the_leader(
+    node: &Node,
+    connections: &Connections,
+    asked: &Asked,
+    response: &mut ProduceResponse,
+) {
+    if asked.version < SAYS_LEADER {
+        return;
+    }
+    let not_leader = ErrorCode::NotLeaderOrFollower.code();
+    let mut leaders = BTreeSet::new();
+    for topic in &mut response.responses {
+        let image = if asked.version >= BY_ID {
+            node.image.topic(topic.topic_id)
+        } else {
+            node.image.topic_named(&topic.name)
         };
-        let bytes = records.len();
-        let records = with_latest_timestamp(records, header.max_timestamp_ms);
-        let leader_epoch = partition.leader_epoch;
-        let appended = log.append(
-            &mut *self.node.disk,
-            asked.now,
-            records,
-            partition.leader_epoch,
-        );
-        let (log_start, synced) = (log.log_start().0, log.recovery_point());
-        let appended = match appended {
-            Ok(appended) => appended,
-            Err(error) => {
-                self.replicas.take_log_notes(&mut self.node, asked.now, key);
-                return Err(Refused::because(append_code(&error), error.to_string()));
+        for partition in &mut topic.partition_responses {
+            let index = PartitionIndex(partition.index);
+            let known = image.and_then(|topic| topic.partition(index));
+            if partition.error_code == not_leader
+                && let Some((leader, epoch)) = known.and_then(|p| Some((p.leader?, p.leader_epoch)))
+            {
+                leaders.insert(leader);
+                partition.current_leader = LeaderIdAndEpoch {
+                    leader_id: leader.0,
+                    leader_epoch: epoch.0,
+                };
             }
+        }
+    }
+    if !leaders.is_empty() {
+        let brokers = brokers_for(node, connections, asked).into_iter();
+        let brokers = brokers.filter(|one| !one.fenced && leaders.contains(&one.id));
+        response.node_endpoints = brokers
+            .map(|broker| NodeEndpoint {
+                node_id: broker.id.0,
+                host: broker.host,
+                port: broker.port,
+                rack: broker.rack,
+            })
+            .collect();
+    }
+}
+
+/// Answers a produce whose sync is over. If it failed, nothing says whether the records survive.
+pub(crate) fn answer_produce(
+    broker: &mut Broker,
+    connection: ConnectionId,
+    mut wait: ProduceWait,
+    synced: bool,
+) {
+    debug_assert_eq!(connection, wait.asked.connection);
+    for topic in &mut wait.response.responses {
+        let id = if wait.asked.version >= BY_ID {
+            Some(topic.topic_id)
+        } else {
+            broker
+                .node
+                .image
+                .topic_named(&topic.name)
+                .map(|image| image.id)
         };
-        let unsynced = appended.last >= synced;
-        if appended.duplicate && unsynced {
-            // Its first answer may have been lost with a sync that is still under way.
-            self.replicas.flushes.note_dirty(asked.now, key);
-        } else if !appended.duplicate {
-            let count = u64::try_from(header.record_count).unwrap_or(0);
-            self.totals.records_in += count;
-            self.totals.bytes_in += bytes as u64;
-            self.replicas
-                .on_appended(&mut self.node, asked.now, key, count, bytes);
-        }
-        Ok(Stored {
-            base_offset: appended.base.0,
-            log_append_time_ms: appended.log_append_time_ms,
-            log_start_offset: log_start,
-            leader_epoch,
-            next: appended.last + 1,
-            unsynced,
-        })
-    }
-
-    /// Says who leads where a client asked the wrong broker (KIP-951).
-    fn name_the_leader(&self, asked: &Asked, response: &mut ProduceResponse) {
-        if asked.version < SAYS_LEADER {
-            return;
-        }
-        let not_leader = ErrorCode::NotLeaderOrFollower.code();
-        let mut leaders = BTreeSet::new();
-        for topic in &mut response.responses {
-            let image = if asked.version >= BY_ID {
-                self.node.image.topic(topic.topic_id)
-            } else {
-                self.node.image.topic_named(&topic.name)
-            };
-            for partition in &mut topic.partition_responses {
-                let index = PartitionIndex(partition.index);
-                let known = image.and_then(|topic| topic.partition(index));
-                if partition.error_code == not_leader
-                    && let Some((leader, epoch)) =
-                        known.and_then(|p| Some((p.leader?, p.leader_epoch)))
-                {
-                    leaders.insert(leader);
-                    partition.current_leader = LeaderIdAndEpoch {
-                        leader_id: leader.0,
-                        leader_epoch: epoch.0,
-                    };
-                }
+        for partition in &mut topic.partition_responses {
+            // A sync of this log may have failed between the append and the sync that was waited for.
+            let log = id.and_then(|id| {
+                broker
+                    .replicas
+                    .partition((id, partition.index))?
+                    .log
+                    .as_ref()
+            });
+            let lost = !synced || log.is_some_and(|log| log.sync_failed());
+            if lost && partition.error_code == 0 {
+                partition.error_code = wait.asked.code(ErrorCode::KafkaStorageError);
+                partition.base_offset = -1;
             }
         }
-        if !leaders.is_empty() {
-            let brokers = self.brokers_for(asked).into_iter();
-            let brokers = brokers.filter(|one| !one.fenced && leaders.contains(&one.id));
-            response.node_endpoints = brokers
-                .map(|broker| NodeEndpoint {
-                    node_id: broker.id.0,
-                    host: broker.host,
-                    port: broker.port,
-                    rack: broker.rack,
-                })
-                .collect();
-        }
     }
-
-    /// Answers a produce whose sync is over. If it failed, nothing says whether the records survive.
-    pub(crate) fn answer_produce(
-        &mut self,
-        connection: ConnectionId,
-        mut wait: ProduceWait,
-        synced: bool,
-    ) {
-        debug_assert_eq!(connection, wait.asked.connection);
-        for topic in &mut wait.response.responses {
-            let id = if wait.asked.version >= BY_ID {
-                Some(topic.topic_id)
-            } else {
-                self.node
-                    .image
-                    .topic_named(&topic.name)
-                    .map(|image| image.id)
-            };
-            for partition in &mut topic.partition_responses {
-                // A sync of this log may have failed between the append and the sync that was waited for.
-                let log =
-                    id.and_then(|id| self.replicas.partition((id, partition.index))?.log.as_ref());
-                let lost = !synced || log.is_some_and(|log| log.sync_failed());
-                if lost && partition.error_code == 0 {
-                    partition.error_code = wait.asked.code(ErrorCode::KafkaStorageError);
-                    partition.base_offset = -1;
-                }
-            }
-        }
-        let answered = self.finish_produce(&wait.asked, wait.acks, &wait.response);
-        self.conclude(&wait.asked, answered);
-    }
+    let answered = finish_produce(broker, &wait.asked, wait.acks, &wait.response);
+    conclude(broker, &wait.asked, answered);
 }
 
 /// What a topic demands of batches that come now.

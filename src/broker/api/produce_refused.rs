@@ -4,12 +4,11 @@
 //!
 //! Differs from Apache Kafka: `record_errors` names at most 100 records of a request.
 
+use crate::request::Asked;
 use klar_base::ids::Offset;
 use klar_wire::ErrorCode;
 use klar_wire::messages::produce::{BatchIndexAndErrorMessage, PartitionProduceResponse};
 use klar_wire::records::{RecordFault, Refusal};
-
-use super::super::dispatch::Asked;
 
 /// A batch that is not appended.
 #[derive(Debug, Clone)]

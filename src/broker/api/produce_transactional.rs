@@ -6,33 +6,29 @@
 //! Differs from Apache Kafka: a request also waits while the transaction's coordinator changes, instead of being answered
 //! NOT_ENOUGH_REPLICAS at once.
 
+use super::produce::{produce, produced_topic};
+use super::produce_refused::Refused;
+use crate::joining::{ClientKnows, Joined, Transactional};
+use crate::node::Node;
+use crate::parked::Waiting;
+use crate::parked::produce::{JoinWait, Sent};
+use crate::partition_key::PartitionKey;
+use crate::replicas::Replicas;
+use crate::request::{Answer, Answered, Asked};
+use crate::responses::conclude;
+use crate::state::Broker;
 use klar_base::ids::{ConnectionId, ProducerEpoch, ProducerId, Time};
 use klar_wire::messages::produce::ProduceRequest;
 use klar_wire::records::BatchHeader;
 use klar_wire::{ApiKey, ErrorCode};
-
-use super::super::Broker;
-use super::super::dispatch::{Answer, Answered, Asked};
-use super::super::joining::{ClientKnows, Joined, Transactional};
-use super::super::parked::Waiting;
-use super::super::replicas::partition::PartitionKey;
-use super::produce::Sent;
-use super::produce_refused::Refused;
-
-/// A produce that waits until its partitions belong to its transaction.
-#[derive(Debug)]
-pub(crate) struct JoinWait {
-    asked: Asked,
-    sent: Sent,
-    who: Transactional,
-}
 
 /// The transaction a request writes in; `None` if it writes in none.
 ///
 /// # Errors
 /// The whole request is refused.
 pub(super) fn transaction_of(
-    broker: &Broker,
+    node: &Node,
+    replicas: &Replicas,
     request: &ProduceRequest,
     version: i16,
 ) -> Result<Option<Transactional>, Refused> {
@@ -47,8 +43,8 @@ pub(super) fn transaction_of(
             return Err(ErrorCode::TransactionalIdAuthorizationFailed.into());
         }
         // A partition that does not exist gets its own error, whoever writes to it.
-        let id = broker.produced_topic(version, topic);
-        if !id.is_ok_and(|id| broker.replicas.partition((id, partition.index)).is_some()) {
+        let id = produced_topic(node, replicas, version, topic);
+        if !id.is_ok_and(|id| replicas.partition((id, partition.index)).is_some()) {
             continue;
         }
         let producer = (header.producer_id, header.producer_epoch);
@@ -73,7 +69,7 @@ fn transactional(records: Option<&[u8]>) -> Option<BatchHeader> {
 }
 
 /// What the client hears of a partition that its transaction may not write to.
-pub(super) fn not_joined(error: ErrorCode, version: i16) -> Refused {
+fn not_joined(error: ErrorCode, version: i16) -> Refused {
     let adds = ClientKnows::of(ApiKey::Produce, version) == ClientKnows::LeaderAdds;
     match error {
         ErrorCode::InvalidTxnState => {
@@ -96,73 +92,75 @@ pub(super) fn not_joined(error: ErrorCode, version: i16) -> Refused {
     }
 }
 
-impl Broker {
-    /// Appends what a transaction's producer sent once the transaction may write there.
-    pub(super) fn produce_in_transaction(
-        &mut self,
-        asked: &Asked,
-        sent: Sent,
-        who: Transactional,
-    ) -> Answered {
-        let partitions = self.written_in_transaction(asked.version, &sent.request);
-        let joined = self.may_join(asked, &who, &partitions);
-        let joined = joined.or_else(|| self.joining.hold(asked.connection, sent.frame_bytes));
-        match joined {
-            Some(joined) => self.produce(asked, sent, &joined),
-            None => {
-                let asked = asked.clone();
-                let connection = asked.connection;
-                let wait = JoinWait { asked, sent, who };
-                let waiting = Waiting::Joining(Box::new(wait));
-                self.parked.put(connection, None, waiting);
-                Ok(Answer::Parked)
-            }
+/// Appends what a transaction's producer sent once the transaction may write there.
+pub(super) fn produce_in_transaction(
+    broker: &mut Broker,
+    asked: &Asked,
+    sent: Sent,
+    who: Transactional,
+) -> Answered {
+    let partitions =
+        written_in_transaction(&broker.node, &broker.replicas, asked.version, &sent.request);
+    let joined =
+        broker
+            .joining
+            .may_join(&broker.node, &mut broker.replicas, asked, &who, &partitions);
+    let joined = joined.or_else(|| broker.joining.hold(asked.connection, sent.frame_bytes));
+    match joined {
+        Some(joined) => produce(broker, asked, sent, &joined),
+        None => {
+            let asked = asked.clone();
+            let connection = asked.connection;
+            let wait = JoinWait { asked, sent, who };
+            let waiting = Waiting::Joining(Box::new(wait));
+            broker.parked.put(connection, None, waiting);
+            Ok(Answer::Parked)
         }
     }
+}
 
-    /// The partitions that get transactional batches, with their first sequences.
-    fn written_in_transaction(
-        &self,
-        version: i16,
-        request: &ProduceRequest,
-    ) -> Vec<(PartitionKey, i32)> {
-        let mut written = Vec::new();
-        for topic in &request.topic_data {
-            let Ok(id) = self.produced_topic(version, topic) else {
-                continue;
-            };
-            for partition in &topic.partition_data {
-                if let Some(header) = transactional(partition.records.as_deref()) {
-                    written.push(((id, partition.index), header.base_sequence));
-                }
-            }
-        }
-        written
-    }
-
-    /// The transaction's coordinator has answered, or took too long.
-    pub(crate) fn retry_joined(&mut self, now: Time, connection: ConnectionId) {
-        let Some(Waiting::Joining(wait)) = self.parked.take(connection) else {
-            return;
+/// The partitions that get transactional batches, with their first sequences.
+fn written_in_transaction(
+    node: &Node,
+    replicas: &Replicas,
+    version: i16,
+    request: &ProduceRequest,
+) -> Vec<(PartitionKey, i32)> {
+    let mut written = Vec::new();
+    for topic in &request.topic_data {
+        let Ok(id) = produced_topic(node, replicas, version, topic) else {
+            continue;
         };
-        let JoinWait {
-            mut asked,
-            sent,
-            who,
-        } = *wait;
-        asked.now = now;
-        let answered = self.produce_in_transaction(&asked, sent, who);
-        self.conclude(&asked, answered);
+        for partition in &topic.partition_data {
+            if let Some(header) = transactional(partition.records.as_deref()) {
+                written.push(((id, partition.index), header.base_sequence));
+            }
+        }
     }
+    written
+}
 
-    /// Whether a batch may be appended that belongs to a transaction.
-    pub(super) fn check_joined(
-        &self,
-        asked: &Asked,
-        key: PartitionKey,
-        joined: &Joined,
-    ) -> Result<(), Refused> {
-        let checked = joined.check(key);
-        checked.map_err(|error| not_joined(error, asked.version))
-    }
+/// The transaction's coordinator has answered, or took too long.
+pub(crate) fn retry_joined(broker: &mut Broker, now: Time, connection: ConnectionId) {
+    let Some(Waiting::Joining(wait)) = broker.parked.take(connection) else {
+        return;
+    };
+    let JoinWait {
+        mut asked,
+        sent,
+        who,
+    } = *wait;
+    asked.now = now;
+    let answered = produce_in_transaction(broker, &asked, sent, who);
+    conclude(broker, &asked, answered);
+}
+
+/// Whether a batch may be appended that belongs to a transaction.
+pub(super) fn check_joined(
+    asked: &Asked,
+    key: PartitionKey,
+    joined: &Joined,
+) -> Result<(), Refused> {
+    let checked = joined.check(key);
+    checked.map_err(|error| not_joined(error, asked.version))
 }

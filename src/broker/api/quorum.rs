@@ -6,6 +6,9 @@
 //! Differs from Apache Kafka: endpoints are never told, voters know each other's addresses; a piece of a snapshot has
 //! at most 1 MiB.
 
+use crate::control_steps::quorum_log::with_quorum;
+use crate::request::{Answer, Answered, Asked};
+use crate::state::Broker;
 use klar_state::quorum::{MAX_SNAPSHOT_PIECE_BYTES, SnapshotAsked, SnapshotVerdict};
 use klar_wire::messages::begin_quorum_epoch::BeginQuorumEpochRequest;
 use klar_wire::messages::end_quorum_epoch::EndQuorumEpochRequest;
@@ -13,13 +16,12 @@ use klar_wire::messages::fetch_snapshot::{FetchSnapshotRequest, FetchSnapshotRes
 use klar_wire::messages::vote::VoteRequest;
 use klar_wire::{ErrorCode, Reader};
 
-use super::super::Broker;
-use super::super::dispatch::{Answer, Answered, Asked};
-
 pub(super) fn answer_vote(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = VoteRequest::decode(reader, asked.version)?;
     let now = asked.now;
-    let response = broker.with_quorum(now, |quorum, log| quorum.on_vote(now, log, &request));
+    let response = with_quorum(broker, now, |quorum, log| {
+        quorum.on_vote(now, log, &request)
+    });
     let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
     Ok(Answer::Reply(parts))
 }
@@ -27,7 +29,7 @@ pub(super) fn answer_vote(broker: &mut Broker, asked: &Asked, reader: &mut Reade
 pub(super) fn answer_begin(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = BeginQuorumEpochRequest::decode(reader, asked.version)?;
     let now = asked.now;
-    let response = broker.with_quorum(now, |quorum, log| {
+    let response = with_quorum(broker, now, |quorum, log| {
         quorum.on_begin_quorum_epoch(now, log, &request)
     });
     let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
@@ -37,7 +39,7 @@ pub(super) fn answer_begin(broker: &mut Broker, asked: &Asked, reader: &mut Read
 pub(super) fn answer_end(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = EndQuorumEpochRequest::decode(reader, asked.version)?;
     let now = asked.now;
-    let response = broker.with_quorum(now, |quorum, log| {
+    let response = with_quorum(broker, now, |quorum, log| {
         quorum.on_end_quorum_epoch(now, log, &request)
     });
     let parts = asked.reply(|writer| response.encode(writer, asked.version))?;
@@ -57,7 +59,7 @@ pub(super) fn answer_fetch_snapshot(
         },
         Ok(wanted) => {
             let (now, cluster_id) = (asked.now, request.cluster_id.as_deref());
-            let verdict = broker.with_quorum(now, |quorum, log| {
+            let verdict = with_quorum(broker, now, |quorum, log| {
                 quorum.on_fetch_snapshot(now, log, cluster_id, &wanted)
             });
             let most = request.max_bytes.clamp(1, MAX_SNAPSHOT_PIECE_BYTES);

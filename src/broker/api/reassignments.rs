@@ -2,6 +2,12 @@
 //!
 //! Differs from Apache Kafka: the answer leaves once the first step is committed, however long the timeout is.
 
+use super::{check_in_time, named_partitions};
+use crate::control::controller::NotDone;
+use crate::control::error_codes::code_of;
+use crate::control_steps::controller::commit;
+use crate::request::{Answer, Answered, Asked, check_lists};
+use crate::state::Broker;
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_state::metadata::decide::{reassign, reassignments};
 use klar_wire::messages::alter_partition_reassignments::{
@@ -13,11 +19,6 @@ use klar_wire::messages::list_partition_reassignments::{
     OngoingPartitionReassignment, OngoingTopicReassignment,
 };
 use klar_wire::{ErrorCode, Reader};
-
-use super::super::Broker;
-use super::super::control::controller::NotDone;
-use super::super::dispatch::{Answer, Answered, Asked, check_lists};
-use super::{check_in_time, code_of, named_partitions};
 
 /// First version that says whether the number of replicas may change; before, it always may.
 const SAYS_FACTOR: i16 = 1;
@@ -43,7 +44,7 @@ pub(super) fn answer_alter(broker: &mut Broker, asked: &Asked, reader: &mut Read
         let partitions = topic.partitions.iter();
         let results = partitions.map(|partition| {
             let done = check_in_time(request.timeout_ms).and_then(|()| {
-                broker.reassign_asked(asked, &topic.name, partition, may_change_factor)
+                reassign_asked(broker, asked, &topic.name, partition, may_change_factor)
             });
             let (error, why) = match done {
                 Ok(()) => (ErrorCode::None, None),
@@ -110,21 +111,19 @@ pub(super) fn answer_list(broker: &mut Broker, asked: &Asked, reader: &mut Reade
     Ok(Answer::Reply(parts))
 }
 
-impl Broker {
-    fn reassign_asked(
-        &mut self,
-        asked: &Asked,
-        topic: &str,
-        partition: &ReassignablePartition,
-        may_change_factor: bool,
-    ) -> Result<(), NotDone> {
-        let target = partition.replicas.as_ref();
-        let target: Option<Vec<BrokerId>> =
-            target.map(|ids| ids.iter().copied().map(BrokerId).collect());
-        let index = PartitionIndex(partition.partition_index);
-        let facts = self.control.facts(&self.node);
-        let records = reassign(facts, topic, index, target.as_deref(), may_change_factor)?;
-        let cause = self.connections.who(asked);
-        self.commit(asked.now, &records, &cause)
-    }
+fn reassign_asked(
+    broker: &mut Broker,
+    asked: &Asked,
+    topic: &str,
+    partition: &ReassignablePartition,
+    may_change_factor: bool,
+) -> Result<(), NotDone> {
+    let target = partition.replicas.as_ref();
+    let target: Option<Vec<BrokerId>> =
+        target.map(|ids| ids.iter().copied().map(BrokerId).collect());
+    let index = PartitionIndex(partition.partition_index);
+    let facts = broker.control.facts(&broker.node);
+    let records = reassign(facts, topic, index, target.as_deref(), may_change_factor)?;
+    let cause = broker.connections.who(asked);
+    commit(broker, asked.now, &records, &cause)
 }

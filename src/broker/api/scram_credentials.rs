@@ -4,6 +4,11 @@
 
 use std::collections::BTreeMap;
 
+use crate::control::controller::NotDone;
+use crate::control::error_codes::{code_of, refusal_code};
+use crate::control_steps::controller::commit;
+use crate::request::{Answer, Answered, Asked, check_entries};
+use crate::state::Broker;
 use klar_state::metadata::decide::{Refusal, alter_scram};
 use klar_wire::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,
@@ -14,11 +19,6 @@ use klar_wire::messages::describe_user_scram_credentials::{
     DescribeUserScramCredentialsResult,
 };
 use klar_wire::{ErrorCode, Reader};
-
-use super::super::Broker;
-use super::super::control::controller::NotDone;
-use super::super::dispatch::{Answer, Answered, Asked, check_entries};
-use super::{code_of, refusal_code};
 
 pub(super) fn answer_describe(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = DescribeUserScramCredentialsRequest::decode(reader, asked.version)?;
@@ -94,7 +94,7 @@ pub(super) fn answer_alter(broker: &mut Broker, asked: &Asked, reader: &mut Read
         if users.get(&user).is_some_and(Result::is_err) {
             continue;
         }
-        let done = broker.alter_scram_asked(asked, &user, mechanism, iterations);
+        let done = alter_scram_asked(broker, asked, &user, mechanism, iterations);
         users.insert(user, done);
     }
     let results = users.into_iter().map(|(user, done)| {
@@ -116,16 +116,19 @@ pub(super) fn answer_alter(broker: &mut Broker, asked: &Asked, reader: &mut Read
     Ok(Answer::Reply(parts))
 }
 
-impl Broker {
-    fn alter_scram_asked(
-        &mut self,
-        asked: &Asked,
-        user: &str,
-        mechanism: i8,
-        iterations: Option<i32>,
-    ) -> Result<(), NotDone> {
-        let record = alter_scram(self.control.facts(&self.node), user, mechanism, iterations)?;
-        let cause = self.connections.who(asked);
-        self.commit(asked.now, &[record], &cause)
-    }
+fn alter_scram_asked(
+    broker: &mut Broker,
+    asked: &Asked,
+    user: &str,
+    mechanism: i8,
+    iterations: Option<i32>,
+) -> Result<(), NotDone> {
+    let record = alter_scram(
+        broker.control.facts(&broker.node),
+        user,
+        mechanism,
+        iterations,
+    )?;
+    let cause = broker.connections.who(asked);
+    commit(broker, asked.now, &[record], &cause)
 }

@@ -6,14 +6,15 @@
 //!
 //! Differs from Apache Kafka: the assignments of a group take at most 8 MiB (INVALID_REQUEST).
 
+use crate::coordinator_steps::groups::{coordinated, on_shard};
+use crate::coordinator_steps::waits::{answer_once_committed, await_group};
+use crate::coordinators::answers::answer_to;
+use crate::coordinators::groups::NotHere;
+use crate::request::{Answer, Answered, Asked, check_entries};
+use crate::state::Broker;
 use klar_state::group::{Refusal, Reply};
 use klar_wire::Reader;
 use klar_wire::messages::sync_group::SyncGroupRequest;
-
-use super::super::Broker;
-use super::super::coordinators::answers::answer_to;
-use super::super::coordinators::groups::NotHere;
-use super::super::dispatch::{Answer, Answered, Asked, check_entries};
 
 /// First version in which a member says which protocol it believes in.
 const NAMES_PROTOCOL: i16 = 5;
@@ -26,22 +27,22 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     if asked.version >= NAMES_PROTOCOL && !names_protocol {
         return refuse(Refusal::InconsistentProtocol);
     }
-    let index = match broker.coordinated(asked, &request.group_id) {
+    let index = match coordinated(broker, asked, &request.group_id) {
         Ok(index) => index,
         Err(NotHere::Later) => return Ok(Answer::Later),
         Err(NotHere::Refused(refusal)) => return refuse(refusal),
     };
-    let synced = broker.on_shard(asked, index, true, |shard, caller| {
+    let synced = on_shard(broker, asked, index, true, |shard, caller| {
         shard.sync(caller, &request)
     });
     match synced {
         Err(refusal) => refuse(refusal),
         Ok((Some(reply), gate)) => {
-            broker.answer_once_committed(asked, answer_to(asked, reply), vec![gate]);
+            answer_once_committed(broker, asked, answer_to(asked, reply), vec![gate]);
             Ok(Answer::Parked)
         }
         Ok((None, _)) => {
-            broker.await_group(asked);
+            await_group(&mut broker.parked, asked);
             Ok(Answer::Parked)
         }
     }

@@ -7,27 +7,22 @@
 //!
 //! Differs from Apache Kafka: in nothing.
 
+use super::offset_commit::{outcome, sorted_commits, told};
+use crate::coordinator_steps::groups::{coordinated, on_shard};
+use crate::coordinator_steps::waits::answer_once_committed;
+use crate::coordinators::answers::{GroupAnswer, refusal_code};
+use crate::coordinators::groups::NotHere;
+use crate::joining::{ClientKnows, Transactional};
+use crate::request::{Answer, Answered, Asked, check_lists};
+use crate::state::Broker;
 use klar_base::ids::{ProducerEpoch, ProducerId};
 use klar_state::group::{CommitAs, OFFSETS_TOPIC};
 use klar_wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-    OffsetCommitResponse,
 };
-use klar_wire::messages::txn_offset_commit::{
-    TxnOffsetCommitRequest, TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition,
-    TxnOffsetCommitResponseTopic,
-};
+use klar_wire::messages::txn_offset_commit::TxnOffsetCommitRequest;
 use klar_wire::{ErrorCode, Reader};
 
-use super::super::Broker;
-use super::super::coordinators::answers::{GroupAnswer, refusal_code};
-use super::super::coordinators::groups::NotHere;
-use super::super::dispatch::{Answer, Answered, Asked, check_lists};
-use super::super::joining::{ClientKnows, Transactional};
-use super::offset_commit::{outcome, told};
-
-/// First version whose clients know that a coordinator may still be reading.
-const KNOWS_LOADING: i16 = 2;
 /// First version that names topics by id, and that knows member epochs.
 const BY_ID: i16 = 6;
 /// Offsets have no sequence numbers.
@@ -38,10 +33,10 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     check_lists(request.topics.iter().map(|topic| topic.partitions.len()))?;
     let newest = asked.version >= BY_ID;
     let offsets = offsets(&mut request);
-    let (response, commits, places) = broker.sorted_commits(newest, &offsets);
-    let here = match broker.coordinated(asked, &request.group_id) {
+    let (response, commits, places) = sorted_commits(&broker.node, newest, &offsets);
+    let here = match coordinated(broker, asked, &request.group_id) {
         _ if places.is_empty() => Err(ErrorCode::None),
-        Ok(index) => match broker.may_commit_in(asked, &request, index) {
+        Ok(index) => match may_commit_in(broker, asked, &request, index) {
             Some(joined) => joined.map(|()| index),
             None => return Ok(Answer::Later),
         },
@@ -61,14 +56,14 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
             };
             let (id, epoch) = (request.producer_id, request.producer_epoch);
             let producer = (ProducerId(id), ProducerEpoch(epoch));
-            let committed = broker.on_shard(asked, index, true, |shard, caller| {
+            let committed = on_shard(broker, asked, index, true, |shard, caller| {
                 shard.commit_in_transaction(producer, caller, &request.group_id, by, commits)
             });
             outcome(committed, places.len())
         }
     };
     let response = GroupAnswer::TxnOffsetCommit(told(response, &places, &codes));
-    broker.answer_once_committed(asked, response, gates);
+    answer_once_committed(broker, asked, response, gates);
     Ok(Answer::Parked)
 }
 
@@ -95,59 +90,34 @@ fn offsets(request: &mut TxnOffsetCommitRequest) -> OffsetCommitRequest {
     }
 }
 
-/// The response in the words of this API.
-pub(crate) fn response(committed: &OffsetCommitResponse, version: i16) -> TxnOffsetCommitResponse {
-    let loading = ErrorCode::CoordinatorLoadInProgress.code();
-    let code = |code: i16| {
-        if code == loading && version < KNOWS_LOADING {
-            ErrorCode::CoordinatorNotAvailable.code()
-        } else {
-            code
-        }
+/// Whether a transaction may write to the group's partition of `__consumer_offsets`; `None` while its coordinator is
+/// asked.
+fn may_commit_in(
+    broker: &mut Broker,
+    asked: &Asked,
+    request: &TxnOffsetCommitRequest,
+    index: i32,
+) -> Option<Result<(), ErrorCode>> {
+    let topic = broker.node.image.topic_named(OFFSETS_TOPIC)?;
+    let key = (topic.id, index);
+    let who = Transactional {
+        id: request.transactional_id.clone(),
+        producer: ProducerId(request.producer_id),
+        epoch: ProducerEpoch(request.producer_epoch),
+        client: ClientKnows::of(asked.api, asked.version),
     };
-    let topics = committed.topics.iter();
-    let topics = topics.map(|topic| TxnOffsetCommitResponseTopic {
-        name: topic.name.clone(),
-        topic_id: topic.topic_id,
-        partitions: topic
-            .partitions
-            .iter()
-            .map(|one| TxnOffsetCommitResponsePartition {
-                partition_index: one.partition_index,
-                error_code: code(one.error_code),
-            })
-            .collect(),
-    });
-    TxnOffsetCommitResponse {
-        topics: topics.collect(),
-        ..TxnOffsetCommitResponse::default()
-    }
-}
-
-impl Broker {
-    /// Whether a transaction may write to the group's partition of `__consumer_offsets`; `None` while its coordinator is
-    /// asked.
-    fn may_commit_in(
-        &mut self,
-        asked: &Asked,
-        request: &TxnOffsetCommitRequest,
-        index: i32,
-    ) -> Option<Result<(), ErrorCode>> {
-        let topic = self.node.image.topic_named(OFFSETS_TOPIC)?;
-        let key = (topic.id, index);
-        let who = Transactional {
-            id: request.transactional_id.clone(),
-            producer: ProducerId(request.producer_id),
-            epoch: ProducerEpoch(request.producer_epoch),
-            client: ClientKnows::of(asked.api, asked.version),
-        };
-        let joined = self.may_join(asked, &who, &[(key, NO_SEQUENCE)])?;
-        // Clients look for the coordinator anew, or try again, where Produce would have them look for the leader.
-        Some(joined.check(key).map_err(|error| match error {
-            ErrorCode::NotLeaderOrFollower => ErrorCode::NotCoordinator,
-            ErrorCode::UnknownTopicOrPartition => ErrorCode::CoordinatorNotAvailable,
-            ErrorCode::NetworkException => ErrorCode::CoordinatorLoadInProgress,
-            error => error,
-        }))
-    }
+    let joined = broker.joining.may_join(
+        &broker.node,
+        &mut broker.replicas,
+        asked,
+        &who,
+        &[(key, NO_SEQUENCE)],
+    )?;
+    // Clients look for the coordinator anew, or try again, where Produce would have them look for the leader.
+    Some(joined.check(key).map_err(|error| match error {
+        ErrorCode::NotLeaderOrFollower => ErrorCode::NotCoordinator,
+        ErrorCode::UnknownTopicOrPartition => ErrorCode::CoordinatorNotAvailable,
+        ErrorCode::NetworkException => ErrorCode::CoordinatorLoadInProgress,
+        error => error,
+    }))
 }

@@ -4,20 +4,20 @@
 //! Differs from Apache Kafka: a lone broker answers that it is unregistered and continues, because no other broker
 //! could serve.
 
+use crate::control::controller::NotDone;
+use crate::control::error_codes::code_of;
+use crate::control_steps::controller::commit;
+use crate::request::{Answer, Answered, Asked};
+use crate::state::Broker;
 use klar_base::ids::BrokerId;
 use klar_state::metadata::decide::unregister;
 use klar_wire::Reader;
 use klar_wire::messages::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 
-use super::super::Broker;
-use super::super::control::controller::NotDone;
-use super::super::dispatch::{Answer, Answered, Asked};
-use super::code_of;
-
 pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) -> Answered {
     let request = UnregisterBrokerRequest::decode(reader, asked.version)?;
     let mut response = UnregisterBrokerResponse::default();
-    if let Err(not_done) = broker.unregister_asked(asked, BrokerId(request.broker_id)) {
+    if let Err(not_done) = unregister_asked(broker, asked, BrokerId(request.broker_id)) {
         let (error, why) = code_of(&not_done);
         response.error_code = asked.code(error);
         response.error_message = Some(why);
@@ -26,18 +26,16 @@ pub(super) fn answer(broker: &mut Broker, asked: &Asked, reader: &mut Reader) ->
     Ok(Answer::Reply(parts))
 }
 
-impl Broker {
-    fn unregister_asked(&mut self, asked: &Asked, id: BrokerId) -> Result<(), NotDone> {
-        let records = unregister(self.control.facts(&self.node), id)?;
-        if self.control.is_lone && id == self.node.config.id {
-            // Without it there is no cluster left to ask.
-            return Ok(());
-        }
-        let cause = self.connections.who(asked);
-        self.commit(asked.now, &records, &cause)?;
-        if let Some(controller) = self.control.controller_mut() {
-            controller.sessions.on_unregistered(id);
-        }
-        Ok(())
+fn unregister_asked(broker: &mut Broker, asked: &Asked, id: BrokerId) -> Result<(), NotDone> {
+    let records = unregister(broker.control.facts(&broker.node), id)?;
+    if broker.control.is_lone && id == broker.node.config.id {
+        // Without it there is no cluster left to ask.
+        return Ok(());
     }
+    let cause = broker.connections.who(asked);
+    commit(broker, asked.now, &records, &cause)?;
+    if let Some(controller) = broker.control.controller_mut() {
+        controller.sessions.on_unregistered(id);
+    }
+    Ok(())
 }

@@ -5,14 +5,13 @@
 //!
 //! Differs from Apache Kafka: no feature can be downgraded.
 
+use crate::request::{Answer, Answered, Asked, check_entries};
+use crate::state::Broker;
 use klar_wire::apis::FEATURES;
 use klar_wire::messages::update_features::{
     UpdatableFeatureResult, UpdateFeaturesRequest, UpdateFeaturesResponse,
 };
 use klar_wire::{ErrorCode, Reader};
-
-use super::super::Broker;
-use super::super::dispatch::{Answer, Answered, Asked, check_entries};
 
 /// First version that does not list the features of a request that was granted.
 const WITHOUT_RESULTS: i16 = 2;

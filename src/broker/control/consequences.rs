@@ -2,10 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::partition_key::PartitionKey;
 use klar_base::ids::TopicId;
 use klar_state::metadata::{Record, Resource};
-
-use crate::replicas::partition::PartitionKey;
 
 /// What a step of applied records asks for on this broker.
 #[derive(Default)]
@@ -20,7 +19,7 @@ pub(crate) struct Consequences {
 }
 
 impl Consequences {
-    pub(super) fn note(&mut self, record: Record, cause: Option<String>) {
+    pub fn note(&mut self, record: Record, cause: Option<String>) {
         match record {
             Record::Topic { id, .. } => self.topics.push(id),
             Record::Partition { topic, index, .. } => {

@@ -8,18 +8,17 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+
+use super::Known;
+use super::metadata_snapshots::Snapshots;
+use crate::config::OpenError;
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, Time};
 use klar_state::metadata::{Image, Record, RecordError};
 use klar_state::quorum::{LogView, SnapshotId};
 use klar_storage::{AppendError, Disk, Log, LogConfig, Opening, ReadError, StorageError};
-use klar_wire::EncodeError;
-use klar_wire::Writer;
 use klar_wire::messages::leader_change_message::{LeaderChangeMessage, Voter};
 use klar_wire::records::{BatchBuilder, BatchError, ControlType, batches};
-
-use super::Known;
-use super::metadata_snapshots::Snapshots;
-use crate::OpenError;
+use klar_wire::{EncodeError, Writer};
 
 /// The topic's name in Kafka.
 pub(crate) const NAME: &str = "__cluster_metadata";

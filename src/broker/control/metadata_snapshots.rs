@@ -6,15 +6,14 @@
 
 use std::path::PathBuf;
 
+use super::metadata_log::{DIR, MetadataLog, MetadataLogError};
+use super::snapshot_file;
+use crate::config::OpenError;
 use klar_base::ids::{LeaderEpoch, Offset, Time};
 use klar_state::metadata::Image;
 use klar_state::quorum::{SnapshotAsked, SnapshotId, SnapshotPiece};
 use klar_storage::{BrokerDir, Disk, StorageError, Synced};
 use klar_wire::{ErrorCode, RecordRanges};
-
-use super::metadata_log::{DIR, MetadataLog, MetadataLogError};
-use super::snapshot_file;
-use crate::OpenError;
 
 /// Snapshots kept.
 const KEPT: usize = 2;
@@ -182,7 +181,11 @@ impl MetadataLog {
 
     /// Empties the log, which continues from the end of a snapshot that is in place. No recovery point may be beyond
     /// it.
-    fn restart_at(&mut self, disk: &mut dyn Disk, id: SnapshotId) -> Result<(), StorageError> {
+    pub(crate) fn restart_at(
+        &mut self,
+        disk: &mut dyn Disk,
+        id: SnapshotId,
+    ) -> Result<(), StorageError> {
         self.log_mut().restart_at(disk, id.end)?;
         self.snapshots = Snapshots {
             known: vec![id],

@@ -3,43 +3,45 @@
 //! [`Control`] owns it. Reading order: `quorum_log` (the quorum and the metadata log), `controller` (decide, write,
 //! apply), `telling` (the events that applied metadata makes), `registration` and `fencing` (heartbeats), `startup`
 //! (preferred leaders when a cluster starts), `forwarding` (requests that only the controller answers),
-//! `metadata_log`, `metadata_snapshots`, `snapshot_file` and `snapshots` (what is on disk).
+//! `metadata_log`, `metadata_snapshots`, `snapshot_file` and `snapshots` (what is on disk). Steps that also change other parts of
+//! the broker are in `control_steps`.
 
-pub(super) mod consequences;
-pub(super) mod controller;
+pub(crate) mod consequences;
+pub(crate) mod controller;
+pub(crate) mod error_codes;
 mod fencing;
-pub(super) mod forwarding;
-pub(super) mod metadata_log;
-pub(super) mod metadata_snapshots;
-pub(super) mod quorum_log;
-pub(super) mod registration;
-mod snapshot_file;
-pub(super) mod snapshots;
+pub(crate) mod forwarding;
+pub(crate) mod metadata_log;
+pub(crate) mod metadata_snapshots;
+pub(crate) mod quorum_log;
+pub(crate) mod registration;
+pub(crate) mod snapshot_file;
+pub(crate) mod snapshots;
 mod startup;
-mod telling;
+pub(crate) mod telling;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 
+use rand::Rng as _;
+use rand::rngs::SmallRng;
+
+use crate::config::BrokerConfig;
+use crate::node::Node;
+use crate::peers::Forward;
 use klar_base::ids::{BrokerEpoch, BrokerId, ConnectionId, IncarnationId, Offset, Time};
 use klar_inspect::Durability;
 use klar_state::metadata::decide::{Facts, Sessions};
 use klar_state::metadata::{BrokerSettings, Image, Record};
 use klar_state::quorum::{ElectionState, Quorum, QuorumConfig, SnapshotId};
 use metadata_log::MetadataLog;
-use rand::Rng as _;
-use rand::rngs::SmallRng;
 use snapshots::{Pace, Pieces};
-
-use super::BrokerConfig;
-use super::node::Node;
-use super::peers::Forward;
 
 /// What this broker keeps as a member of its cluster, be it the only one.
 pub(super) struct Control {
     pub metadata_log: MetadataLog,
     /// A snapshot is made when so many bytes were committed since the last.
-    snapshot_pace: Pace,
+    pub snapshot_pace: Pace,
     /// Producer ids this broker may hand out without asking.
     pub producer_ids: Range<i64>,
     pub quorum: Quorum,

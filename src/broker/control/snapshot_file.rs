@@ -4,6 +4,7 @@
 //! the control records at both ends show that no batch is missing, duplicated or from another snapshot. No part of an
 //! incomplete file is used.
 
+use super::metadata_log::{MAX_DECISION_BYTES, MetadataLogError};
 use klar_base::ids::{LeaderEpoch, Offset};
 use klar_state::metadata::{Image, Record, RecordError};
 use klar_state::quorum::SnapshotId;
@@ -12,8 +13,6 @@ use klar_wire::messages::snapshot_footer_record::SnapshotFooterRecord;
 use klar_wire::messages::snapshot_header_record::SnapshotHeaderRecord;
 use klar_wire::records::{BatchBuilder, BatchError, BatchView, ControlType, batches};
 use klar_wire::{DecodeError, Reader, Writer};
-
-use super::metadata_log::{MAX_DECISION_BYTES, MetadataLogError};
 
 /// Bytes after which the records of a snapshot go on in another batch.
 const BATCH_BYTES: usize = 1024 * 1024;
@@ -44,7 +43,7 @@ pub(crate) enum SnapshotError {
 }
 
 /// The file's name: `00000000000000000123-0000000004.checkpoint`.
-pub(super) fn file_name(id: SnapshotId) -> String {
+pub(crate) fn file_name(id: SnapshotId) -> String {
     metadata_snapshot_name(id.end, id.epoch)
 }
 
@@ -55,7 +54,7 @@ pub(super) fn id_of(name: &str) -> Option<SnapshotId> {
 }
 
 /// The file's bytes. `written_ms` is the timestamp of the newest record it contains.
-pub(crate) fn encode(
+pub(super) fn encode(
     id: SnapshotId,
     image: &Image,
     written_ms: i64,

@@ -4,11 +4,10 @@
 //! everything. Apache Kafka leaves it so until its next check for imbalance. Here the controller elects each preferred leader
 //! as soon as it is in sync again, and the cluster waits a few seconds for that before it is ready.
 
-use klar_base::ids::{Offset, Time};
-use klar_state::metadata::{Image, decide};
-
 use super::Control;
-use crate::Broker;
+use crate::node::Node;
+use klar_base::ids::{Offset, Time};
+use klar_state::metadata::Image;
 
 /// How long preferred leaders are waited for once all brokers are back. One that has much to catch up with takes over at the
 /// next regular check.
@@ -43,49 +42,46 @@ fn preferred_leaders_lead(image: &Image) -> bool {
 }
 
 impl Control {
-    /// When the wait for preferred leaders ends.
-    pub(crate) fn startup_deadline(&self) -> Option<Time> {
-        self.startup.as_ref()?.deadline
-    }
-}
-
-impl Broker {
-    /// This broker starts together with others, so many in all. Call it before any other input.
-    pub fn start_with_cluster(&mut self, brokers: usize) {
-        self.control.startup = (brokers > 1).then(|| ClusterStartup {
+    /// Begins to watch the start of a cluster with this many brokers.
+    pub(crate) fn start_with_cluster(&mut self, brokers: usize) {
+        self.startup = (brokers > 1).then(|| ClusterStartup {
             brokers,
-            log_end_at_start: self.control.metadata_log.log().log_end(),
+            log_end_at_start: self.metadata_log.log().log_end(),
             checked: None,
             deadline: None,
         });
     }
 
-    /// Whether the cluster that this broker started with may still move leaders by itself.
-    pub fn is_starting_with_cluster(&self) -> bool {
-        self.control.startup.is_some()
+    pub(crate) fn is_starting_with_cluster(&self) -> bool {
+        self.startup.is_some()
     }
 
-    pub(super) fn elect_preferred_at_startup(&mut self, now: Time) {
-        let Some(startup) = &mut self.control.startup else {
-            return;
+    /// Ends the startup once it is complete or late. Returns whether this broker should elect preferred leaders now.
+    pub(crate) fn advance_startup(&mut self, node: &Node, now: Time) -> bool {
+        let Some(startup) = &mut self.startup else {
+            return false;
         };
         // An uncommitted end of the log may be truncated, and the new registrations take its place.
-        let log_end = self.control.metadata_log.log().log_end();
+        let log_end = self.metadata_log.log().log_end();
         startup.log_end_at_start = startup.log_end_at_start.min(log_end);
         let is_late = startup.deadline.is_some_and(|deadline| deadline <= now);
-        let applied = Some(self.control.applied);
+        let applied = Some(self.applied);
         let is_unchanged = std::mem::replace(&mut startup.checked, applied) == applied;
-        let image = &self.node.image;
+        let image = &node.image;
         if !is_late && (is_unchanged || !startup.all_are_back(image)) {
-            return;
+            return false;
         }
         startup.deadline.get_or_insert(now.plus_ms(CATCH_UP_MS));
-        let is_enabled = self.node.flag("auto.leader.rebalance.enable");
+        let is_enabled = node.flag("auto.leader.rebalance.enable");
         if is_late || !is_enabled || preferred_leaders_lead(image) {
-            self.control.startup = None;
-        } else if self.control.is_controller() {
-            let records = decide::elect_preferred(self.control.facts(&self.node), |_| true);
-            self.decide_by_itself(now, &records, "a cluster starts with its preferred leaders");
+            self.startup = None;
+            return false;
         }
+        self.is_controller()
+    }
+
+    /// When the wait for preferred leaders ends.
+    pub(crate) fn startup_deadline(&self) -> Option<Time> {
+        self.startup.as_ref()?.deadline
     }
 }

@@ -5,19 +5,11 @@
 //! changes of the in-sync replicas, because it knows how far its followers were. No broker reports what was decided
 //! before its own registration: that is history being read again.
 
-use std::collections::BTreeSet;
-
-use klar_base::ids::{BrokerId, Offset, Time};
-use klar_inspect::EventKind;
-use klar_replica::Leaving;
-use klar_state::metadata::{
-    BrokerImage, LeaderRecovery, PartitionChange, PartitionImage, Record, Resource,
-};
-
 use super::Control;
-use crate::Broker;
 use crate::node::Node;
-use crate::replicas::partition::PartitionKey;
+use klar_base::ids::Offset;
+use klar_inspect::EventKind;
+use klar_state::metadata::{BrokerImage, PartitionImage, Record, Resource};
 
 /// Partitions that one step of applied metadata reports one by one.
 const PARTITIONS_TOLD: u64 = 256;
@@ -33,7 +25,7 @@ pub(crate) struct Telling {
 
 impl Telling {
     /// Whether another event about a partition may be reported.
-    fn admits(&mut self, cause: &str) -> bool {
+    pub(crate) fn admits(&mut self, cause: &str) -> bool {
         if self.told < PARTITIONS_TOLD {
             self.told += 1;
             return true;
@@ -47,7 +39,7 @@ impl Telling {
 }
 
 impl Control {
-    fn tell_broker_record(&mut self, node: &mut Node, record: &Record, cause: &str) {
+    pub(crate) fn tell_broker_record(&mut self, node: &mut Node, record: &Record, cause: &str) {
         let cause = cause.to_owned();
         match record {
             Record::RegisterBroker(broker) => self.tell_registration(node, broker),
@@ -107,7 +99,7 @@ impl Control {
 
 impl Node {
     /// Reports how many events were left out.
-    pub(super) fn end_telling(&mut self, telling: Telling) {
+    pub(crate) fn end_telling(&mut self, telling: Telling) {
         let Telling { untold, cause, .. } = telling;
         if untold > 0 {
             let count = untold;
@@ -116,7 +108,7 @@ impl Node {
     }
 
     /// Reports a change to an existing topic's configuration, before it is applied.
-    pub(super) fn note_config_change(&mut self, record: &Record, cause: &str) {
+    pub(crate) fn note_config_change(&mut self, record: &Record, cause: &str) {
         let Record::Config {
             resource: Resource::Topic(topic),
             name,
@@ -153,176 +145,10 @@ impl Node {
     }
 
     /// Whether this broker reports changes of a partition's in-sync replicas.
-    fn tells_isr(&self, offset: Offset, after: &PartitionImage) -> bool {
+    pub(crate) fn tells_isr(&self, offset: Offset, after: &PartitionImage) -> bool {
         let registered = self.epoch;
         // A broker epoch is the offset of the registration.
         let is_news = registered.is_some_and(|epoch| offset.0 > epoch.0);
         is_news && after.leader == Some(self.config.id)
     }
-}
-
-impl Broker {
-    /// Reports a record that is about to be applied. `cause` is there if this controller decided it.
-    pub(super) fn tell_record(
-        &mut self,
-        now: Time,
-        offset: Offset,
-        record: &Record,
-        cause: Option<&str>,
-        telling: &mut Telling,
-    ) {
-        if let Record::PartitionChange {
-            topic,
-            index,
-            change,
-        } = record
-        {
-            self.tell_partition_change(now, offset, (*topic, index.0), change, cause, telling);
-        } else if let Some(cause) = cause {
-            self.control
-                .tell_broker_record(&mut self.node, record, cause);
-        }
-    }
-
-    fn tell_partition_change(
-        &mut self,
-        now: Time,
-        offset: Offset,
-        key: PartitionKey,
-        change: &PartitionChange,
-        cause: Option<&str>,
-        telling: &mut Telling,
-    ) {
-        let index = klar_base::ids::PartitionIndex(key.1);
-        let Some(topic) = self.node.image.topic(key.0) else {
-            return;
-        };
-        let Some(before) = topic.partition(index).cloned() else {
-            return;
-        };
-        let after = before.changed_by(change);
-        if let Some(cause) = cause {
-            let place = (topic.name.clone(), index);
-            for kind in decided(place, &before, &after, change, cause) {
-                if telling.admits(cause) {
-                    self.node.note(kind);
-                }
-            }
-        }
-        if self.node.tells_isr(offset, &after) {
-            self.tell_isr(now, key, &before, &after, telling);
-        }
-    }
-
-    fn tell_isr(
-        &mut self,
-        now: Time,
-        key: PartitionKey,
-        before: &PartitionImage,
-        after: &PartitionImage,
-        telling: &mut Telling,
-    ) {
-        let was: BTreeSet<BrokerId> = before.isr.iter().copied().collect();
-        let is: BTreeSet<BrokerId> = after.isr.iter().copied().collect();
-        if was == is {
-            return;
-        }
-        let left = was.difference(&is);
-        let left = left.map(|id| self.why_left(now, key, *id, after));
-        let joined = is.difference(&was);
-        let joined = joined.map(|id| {
-            if Some(*id) == after.leader {
-                format!("broker {id} leads")
-            } else {
-                format!("broker {id} has caught up")
-            }
-        });
-        let cause = left.chain(joined).collect::<Vec<_>>().join(", ");
-        self.replicas.forget_leaving(key);
-        let topic = self.node.image.topic(key.0).map(|topic| topic.name.clone());
-        if let Some(topic) = topic
-            && telling.admits(&cause)
-        {
-            self.node.note(EventKind::IsrChanged {
-                topic,
-                partition: klar_base::ids::PartitionIndex(key.1),
-                from: was.into_iter().collect(),
-                to: is.into_iter().collect(),
-                cause,
-            });
-        }
-    }
-
-    /// Why a replica has left the ISR. The image already has what was decided about its broker.
-    fn why_left(
-        &self,
-        now: Time,
-        key: PartitionKey,
-        id: BrokerId,
-        after: &PartitionImage,
-    ) -> String {
-        let leaving = self.replicas.why_leaving(key, id);
-        match (self.node.image.broker(id), leaving) {
-            (None, _) => format!("broker {id} is not registered any more"),
-            (Some(broker), _) if broker.fenced => format!("broker {id} is fenced"),
-            (Some(broker), _) if broker.in_controlled_shutdown => format!("broker {id} stops"),
-            _ if !after.replicas.contains(&id) => {
-                format!("broker {id} is no replica any more")
-            }
-            (_, Some(Leaving::Behind { caught_up })) => match caught_up {
-                Some(at) => {
-                    let behind_ms = now.since_us(*at) / 1_000;
-                    let limit = self.node.number("replica.lag.time.max.ms");
-                    format!(
-                        "broker {id} had not everything for {behind_ms} ms, more than replica.lag.time.max.ms = {limit}"
-                    )
-                }
-                None => format!("broker {id} never had everything"),
-            },
-            (_, Some(Leaving::LostRecords { log_end, .. })) => {
-                format!("broker {id} has lost records and ends at {log_end} now")
-            }
-            (_, None) => "the controller decided so".to_owned(),
-        }
-    }
-}
-
-/// The events with which the controller reports a change to one partition.
-fn decided(
-    (topic, partition): (String, klar_base::ids::PartitionIndex),
-    before: &PartitionImage,
-    after: &PartitionImage,
-    change: &PartitionChange,
-    cause: &str,
-) -> Vec<EventKind> {
-    let mut told = Vec::new();
-    let unclean = change.recovery == Some(LeaderRecovery::Recovering);
-    if after.leader != before.leader || unclean {
-        told.push(EventKind::LeaderElected {
-            topic: topic.clone(),
-            partition,
-            from: before.leader,
-            to: after.leader,
-            epoch: after.leader_epoch,
-            unclean,
-            cause: cause.to_owned(),
-        });
-    }
-    match (before.is_moving(), after.is_moving()) {
-        (false, true) => told.push(EventKind::ReassignmentBegan {
-            topic,
-            partition,
-            adding: after.adding.clone(),
-            removing: after.removing.clone(),
-            cause: cause.to_owned(),
-        }),
-        (true, false) => told.push(EventKind::ReassignmentEnded {
-            topic,
-            partition,
-            replicas: after.replicas.clone(),
-            cause: cause.to_owned(),
-        }),
-        _ => {}
-    }
-    told
 }

@@ -1,5 +1,6 @@
 //! The answers of a group's coordinator. They may wait, and turn into errors meanwhile.
 
+use crate::request::{Answer, Answered, Asked};
 use klar_state::group::{Joined, Refusal, Reply, Synced};
 use klar_wire::ErrorCode;
 use klar_wire::messages::consumer_group_describe::ConsumerGroupDescribeResponse;
@@ -12,12 +13,14 @@ use klar_wire::messages::offset_commit::OffsetCommitResponse;
 use klar_wire::messages::offset_delete::OffsetDeleteResponse;
 use klar_wire::messages::offset_fetch::OffsetFetchResponse;
 use klar_wire::messages::sync_group::SyncGroupResponse;
-
-use crate::api::txn_offset_commit;
-use crate::dispatch::{Answer, Answered, Asked};
+use klar_wire::messages::txn_offset_commit::{
+    TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
+};
 
 /// First version in which a response may leave the protocol's name out.
 const NAMELESS: i16 = 7;
+/// First version whose clients know that a coordinator may still be reading.
+const KNOWS_LOADING: i16 = 2;
 
 /// A response on its way.
 #[derive(Debug)]
@@ -183,7 +186,7 @@ impl GroupAnswer {
                     group.error_code = code;
                     group.topics.clear();
                 }
-                None => crate::api::offset_fetch::fail(response, code),
+                None => fail_offset_fetch(response, code),
             },
             GroupAnswer::DeleteGroups(response) => {
                 if let Some(result) = response.results.get_mut(place) {
@@ -212,7 +215,7 @@ impl GroupAnswer {
             GroupAnswer::Leave(response) => response.encode(writer, version),
             GroupAnswer::OffsetCommit(response) => response.encode(writer, version),
             GroupAnswer::TxnOffsetCommit(response) => {
-                txn_offset_commit::response(response, version).encode(writer, version)
+                txn_offset_commit_response(response, version).encode(writer, version)
             }
             GroupAnswer::OffsetFetch(response) => response.encode(writer, version),
             GroupAnswer::DeleteGroups(response) => response.encode(writer, version),
@@ -252,5 +255,47 @@ impl GroupAnswer {
             ErrorCode::RebalanceInProgress.code(),
         ];
         !expected.contains(&code)
+    }
+}
+
+/// The response in the words of this API.
+fn txn_offset_commit_response(
+    committed: &OffsetCommitResponse,
+    version: i16,
+) -> TxnOffsetCommitResponse {
+    let loading = ErrorCode::CoordinatorLoadInProgress.code();
+    let code = |code: i16| {
+        if code == loading && version < KNOWS_LOADING {
+            ErrorCode::CoordinatorNotAvailable.code()
+        } else {
+            code
+        }
+    };
+    let topics = committed.topics.iter();
+    let topics = topics.map(|topic| TxnOffsetCommitResponseTopic {
+        name: topic.name.clone(),
+        topic_id: topic.topic_id,
+        partitions: topic
+            .partitions
+            .iter()
+            .map(|one| TxnOffsetCommitResponsePartition {
+                partition_index: one.partition_index,
+                error_code: code(one.error_code),
+            })
+            .collect(),
+    });
+    TxnOffsetCommitResponse {
+        topics: topics.collect(),
+        ..TxnOffsetCommitResponse::default()
+    }
+}
+
+/// Says of an answer of old that it did not come to be.
+fn fail_offset_fetch(response: &mut OffsetFetchResponse, code: i16) {
+    response.error_code = code;
+    let topics = response.topics.iter_mut();
+    for partition in topics.flat_map(|topic| &mut topic.partitions) {
+        partition.error_code = code;
+        partition.committed_offset = -1;
     }
 }

@@ -10,6 +10,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::transactions::Transactions;
+use super::waits::Waits;
+use super::writing::may_write;
+use crate::effect::PeerLane;
+use crate::node::Node;
+use crate::peers::Purpose;
+use crate::replicas::Replicas;
 use klar_base::ids::{BrokerId, PartitionIndex, ProducerEpoch, ProducerId, Time};
 use klar_state::metadata::Image;
 use klar_state::txn::{STATE_TOPIC, Target, Turn};
@@ -18,10 +25,6 @@ use klar_wire::Reader;
 use klar_wire::messages::describe_producers::{
     DescribeProducersRequest, DescribeProducersResponse, TopicRequest,
 };
-
-use crate::Broker;
-use crate::effect::PeerLane;
-use crate::peers::Purpose;
 
 /// Has no content.
 const UNCHECKED_FILE: &str = "producer-epochs-unchecked";
@@ -140,12 +143,15 @@ fn request_of(targets: &[Target]) -> DescribeProducersRequest {
     }
 }
 
-impl Broker {
+impl Transactions {
     /// Call it before a stop is marked as clean.
-    pub(crate) fn save_epoch_recovery(&mut self) -> Result<(), String> {
-        let (recovery, node) = (&self.transactions.recovery, &mut self.node);
-        let may_have_ids =
-            !self.control.has_joined() || node.image.topic_named(STATE_TOPIC).is_some();
+    pub(crate) fn save_epoch_recovery(
+        &self,
+        node: &mut Node,
+        has_joined: bool,
+    ) -> Result<(), String> {
+        let recovery = &self.recovery;
+        let may_have_ids = !has_joined || node.image.topic_named(STATE_TOPIC).is_some();
         let is_under_way = !recovery.pending.is_empty() || !recovery.unchecked.is_empty();
         if is_under_way || recovery.is_needed && may_have_ids {
             let written = node.dir.write_file(&mut *node.disk, UNCHECKED_FILE, &[]);
@@ -159,34 +165,45 @@ impl Broker {
     }
 
     /// Asks the replicas that are due, and writes down the epochs that were lost.
-    pub(super) fn recover_epochs(&mut self, now: Time) {
-        let recovery = &mut self.transactions.recovery;
+    pub(super) fn recover_epochs(
+        &mut self,
+        node: &mut Node,
+        replicas: &mut Replicas,
+        waits: &mut Waits,
+        now: Time,
+    ) {
+        let recovery = &mut self.recovery;
         if recovery.next_wakeup().is_some_and(|due| due <= now) {
             recovery.retry_at = now.plus_ms(RETRY_MS);
-            self.waits.retry = true;
-            for (broker, targets) in recovery.unreported(&self.node.image) {
-                if self.node.peers.is_free(broker, PeerLane::Markers) {
+            waits.retry = true;
+            for (broker, targets) in recovery.unreported(&node.image) {
+                if node.peers.is_free(broker, PeerLane::Markers) {
                     let (request, purpose) = (request_of(&targets), Purpose::DescribeProducers);
-                    self.node.ask(now, broker, VERSION, purpose, |writer| {
+                    node.ask(now, broker, VERSION, purpose, |writer| {
                         request.encode(writer, VERSION)
                     });
                 }
             }
         }
-        for index in std::mem::take(&mut self.transactions.recovery.unchecked) {
-            if !self.raise_epochs(now, index) {
-                self.transactions.recovery.unchecked.insert(index);
+        for index in std::mem::take(&mut self.recovery.unchecked) {
+            if !self.raise_epochs(node, replicas, now, index) {
+                self.recovery.unchecked.insert(index);
             }
         }
     }
 
     /// Returns whether nothing is left to do for this partition of `__transaction_state`.
-    fn raise_epochs(&mut self, now: Time, index: i32) -> bool {
-        let may_write = self.may_write(&self.transactions.led, index);
-        let transactions = &mut self.transactions;
-        let highest = &transactions.recovery.highest;
+    fn raise_epochs(
+        &mut self,
+        node: &mut Node,
+        replicas: &mut Replicas,
+        now: Time,
+        index: i32,
+    ) -> bool {
+        let may_write = may_write(replicas, &self.led, index);
+        let highest = &self.recovery.highest;
         // One that is still loading is checked when it is loaded.
-        let Some(shard) = transactions.led.served_mut(index) else {
+        let Some(shard) = self.led.served_mut(index) else {
             return true;
         };
         if highest.is_empty() || !may_write {
@@ -194,15 +211,14 @@ impl Broker {
         }
         let mut turn = Turn::default();
         let is_done = shard.raise_epochs(&mut turn, now, highest);
-        self.carry_transactions_out(now, index, turn);
+        self.carry_transactions_out(node, replicas, now, index, turn);
         is_done
     }
 
     /// A replica's response to DescribeProducers. A partition with an error is asked again.
     pub(crate) fn on_producers_described(&mut self, now: Time, from: BrokerId, mut body: Reader) {
-        let transactions = &mut self.transactions;
-        transactions.markers_due = true;
-        let recovery = &mut transactions.recovery;
+        self.markers_due = true;
+        let recovery = &mut self.recovery;
         let response = DescribeProducersResponse::decode(&mut body, VERSION).unwrap_or_default();
         for topic in response.topics {
             for partition in topic.partitions.iter().filter(|p| p.error_code == 0) {
@@ -221,7 +237,7 @@ impl Broker {
                 }
             }
         }
-        let served = transactions.led.served();
+        let served = self.led.served();
         recovery.unchecked.extend(served.map(|(index, _)| index));
     }
 }

@@ -1,16 +1,15 @@
 //! Which broker coordinates what, and the internal topics that decide it: each is made when somebody first looks for a
 //! coordinator.
 
-use klar_base::ids::{BrokerId, PartitionIndex};
-use klar_state::group::{OFFSETS_TOPIC, Refusal, partition_of};
-use klar_state::metadata::decide::{NewTopic, create_topic};
-use klar_state::txn::STATE_TOPIC;
-
 use super::groups::NotHere;
 use super::loading::{Shards, Stage, State};
-use crate::Broker;
-use crate::dispatch::Asked;
 use crate::node::Node;
+use crate::replicas::Replicas;
+use crate::request::Asked;
+use klar_base::ids::PartitionIndex;
+use klar_state::group::{OFFSETS_TOPIC, Refusal, partition_of};
+use klar_state::metadata::decide::NewTopic;
+use klar_state::txn::STATE_TOPIC;
 
 /// An internal topic as it is made.
 #[derive(Debug)]
@@ -18,13 +17,13 @@ pub(crate) struct InternalTopic {
     pub name: &'static str,
     /// The settings for its partitions, replicas and segments.
     partitions: &'static str,
-    replication_factor: &'static str,
+    pub replication_factor: &'static str,
     segment_bytes: &'static str,
     /// The setting for the replicas that must have a record, if there is one.
     min_isr: Option<&'static str>,
     configs: &'static [(&'static str, &'static str)],
     /// What its partitions' leaders coordinate.
-    about: &'static str,
+    pub about: &'static str,
 }
 
 pub(crate) const GROUPS: InternalTopic = InternalTopic {
@@ -39,7 +38,6 @@ pub(crate) const GROUPS: InternalTopic = InternalTopic {
     ],
     about: "group",
 };
-
 pub(crate) const TRANSACTIONS: InternalTopic = InternalTopic {
     name: STATE_TOPIC,
     partitions: "transaction.state.log.num.partitions",
@@ -56,7 +54,7 @@ pub(crate) const TRANSACTIONS: InternalTopic = InternalTopic {
 
 impl InternalTopic {
     /// The topic with as many replicas as are wanted and possible.
-    fn planned(&self, node: &Node, wanted: i64, possible: i64) -> NewTopic {
+    pub(crate) fn planned(&self, node: &Node, wanted: i64, possible: i64) -> NewTopic {
         let config = |name: &str, value: String| (name.to_owned(), Some(value));
         let configs = self.configs.iter();
         let mut configs: Vec<_> = configs
@@ -84,74 +82,34 @@ impl InternalTopic {
     }
 }
 
-impl Broker {
-    /// Who coordinates what has this name, as the image says; `None` while nobody leads.
-    pub(crate) fn coordinator_of(&self, topic: &str, name: &str) -> Option<BrokerId> {
-        let topic = self.node.image.topic_named(topic)?;
-        let partitions = i32::try_from(topic.partitions.len()).ok()?;
-        let index = PartitionIndex(partition_of(name, partitions));
-        topic.partition(index)?.leader
-    }
-
-    /// The partition of the internal topic that has this name, if this broker coordinates it.
-    pub(super) fn found_here<S: State>(
-        &self,
-        led: &Shards<S>,
-        asked: &Asked,
-        name: &str,
-    ) -> Result<i32, NotHere> {
-        let later = |refusal: Refusal| match asked.patience.get() {
-            Some(_) => NotHere::Later,
-            None => refusal.into(),
+/// The partition of the internal topic that has this name, if this broker coordinates it.
+pub(crate) fn found_here<S: State>(
+    node: &Node,
+    replicas: &Replicas,
+    led: &Shards<S>,
+    asked: &Asked,
+    name: &str,
+) -> Result<i32, NotHere> {
+    let later = |refusal: Refusal| match asked.patience.get() {
+        Some(_) => NotHere::Later,
+        None => refusal.into(),
+    };
+    let Some(topic) = node.image.topic_named(S::TOPIC) else {
+        return Err(later(Refusal::NotCoordinator));
+    };
+    let partitions = i32::try_from(topic.partitions.len()).unwrap_or(0);
+    let index = partition_of(name, partitions);
+    if let Some(coordinator) = led.by_partition.get(&index)
+        && coordinator.still_leads(replicas)
+    {
+        return match coordinator.stage {
+            Stage::Active => Ok(index),
+            Stage::Loading(_) => Err(later(Refusal::Loading)),
         };
-        let Some(topic) = self.node.image.topic_named(S::TOPIC) else {
-            return Err(later(Refusal::NotCoordinator));
-        };
-        let partitions = i32::try_from(topic.partitions.len()).unwrap_or(0);
-        let index = partition_of(name, partitions);
-        if let Some(coordinator) = led.by_partition.get(&index)
-            && coordinator.still_leads(&self.replicas)
-        {
-            return match coordinator.stage {
-                Stage::Active => Ok(index),
-                Stage::Loading(_) => Err(later(Refusal::Loading)),
-            };
-        }
-        let image = topic.partition(PartitionIndex(index));
-        match image.and_then(|partition| partition.leader) {
-            Some(leader) if leader != self.node.config.id => Err(Refusal::NotCoordinator.into()),
-            _ => Err(later(Refusal::NotCoordinator)),
-        }
     }
-
-    /// Makes an internal topic unless it is there.
-    pub(crate) fn make_internal_topic(&mut self, asked: &Asked, topic: &InternalTopic) {
-        if self.node.image.topic_named(topic.name).is_some() {
-            return;
-        }
-        // Nobody adds replicas later: whoever asks while the cluster starts must not get a topic of one replica.
-        let registered = self.node.image.brokers().count();
-        let wanted = self.node.number(topic.replication_factor);
-        let possible = i64::try_from(registered.max(1)).unwrap_or(1);
-        let expected = i64::try_from(self.node.config.voters.len()).unwrap_or(i64::MAX);
-        if possible < wanted.min(expected) {
-            return;
-        }
-        let planned = topic.planned(&self.node, wanted, possible);
-        if !self.control.is_controller() {
-            return self.control.ask_for_topic(&self.node, asked.now, &planned);
-        }
-        let facts = self.control.facts(&self.node);
-        if facts.image.topic_named(topic.name).is_some() {
-            // It is written and not committed yet.
-            return;
-        }
-        let id = self.fresh_topic_id();
-        if let Ok(records) = create_topic(self.control.facts(&self.node), &planned, id) {
-            let who = self.connections.who(asked);
-            let cause = format!("a {}'s coordinator is {who}", topic.about);
-            // What cannot be written now is tried again by the next one who asks.
-            let _written = self.commit(asked.now, &records, &cause);
-        }
+    let image = topic.partition(PartitionIndex(index));
+    match image.and_then(|partition| partition.leader) {
+        Some(leader) if leader != node.config.id => Err(Refusal::NotCoordinator.into()),
+        _ => Err(later(Refusal::NotCoordinator)),
     }
 }

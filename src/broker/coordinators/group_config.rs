@@ -3,13 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::node::Node;
 use klar_state::group::{Assignor, GroupConfig, MigrationPolicy, OwnTimes};
 use klar_state::metadata::Resource;
 
-use crate::node::Node;
-
 /// The settings of all coordinators on this broker.
-pub(super) fn group_config(node: &Node) -> Arc<GroupConfig> {
+pub(crate) fn group_config(node: &Node) -> Arc<GroupConfig> {
     let number = |name: &str| node.number(name);
     let int = |name: &str| i32::try_from(number(name)).unwrap_or(i32::MAX);
     let size = |name: &str| usize::try_from(number(name)).unwrap_or(usize::MAX);

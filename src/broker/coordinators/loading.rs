@@ -6,16 +6,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::node::Node;
+use crate::partition_key::PartitionKey;
+use crate::replicas::Replicas;
+use crate::replicas::partition::Topic;
+use crate::replicas::roles::partition_of;
 use klar_base::ids::{LeaderEpoch, Offset, PartitionIndex, ProducerId, Time};
 use klar_base::plants::{Plant, planted};
 use klar_inspect::{CoordinatorLoad, EventKind};
 use klar_storage::Log;
 use klar_wire::records::{BatchView, ControlType, batches};
-
-use crate::node::Node;
-use crate::replicas::Replicas;
-use crate::replicas::partition::{PartitionKey, Topic};
-use crate::replicas::roles::partition_of;
 
 /// Bytes read in one verb.
 const LOAD_BYTES: usize = 4 * 1024 * 1024;

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use super::transactions::Transactions;
+use crate::effect::PeerLane;
+use crate::node::Node;
+use crate::peers::Purpose;
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
 use klar_state::txn::{Led, Marker, Target};
 use klar_wire::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
 use klar_wire::{ErrorCode, Reader};
-
-use crate::Broker;
-use crate::effect::PeerLane;
-use crate::peers::Purpose;
 
 /// The version brokers speak among themselves: the first that names the producer's transaction version.
 const VERSION: i16 = 2;
@@ -60,10 +60,10 @@ fn outcomes(response: &WriteTxnMarkersResponse) -> BTreeMap<(i64, &str, i32), Er
     outcomes
 }
 
-impl Broker {
+impl Transactions {
     /// Sends the markers that are due to every broker that is not asked already.
-    pub(super) fn send_markers(&mut self, now: Time) {
-        let image = &self.node.image;
+    pub(super) fn send_markers(&mut self, node: &mut Node, now: Time) {
+        let image = &node.image;
         let led = |(topic, index): &Target| {
             let topic = image.topic_named(topic);
             let partition = topic.and_then(|topic| topic.partition(PartitionIndex(*index)));
@@ -73,13 +73,13 @@ impl Broker {
                 None => Led::Gone,
             }
         };
-        let peers = &self.node.peers;
+        let peers = &node.peers;
         let is_free = |broker: BrokerId| peers.is_free(broker, PeerLane::Markers);
-        let due = self.transactions.markers.take_due(now, led, is_free);
+        let due = self.markers.take_due(now, led, is_free);
         for (broker, markers) in due {
             let request = request_of(&markers);
             let purpose = Purpose::Markers(markers);
-            self.node.ask(now, broker, VERSION, purpose, |writer| {
+            node.ask(now, broker, VERSION, purpose, |writer| {
                 request.encode(writer, VERSION)
             });
         }
@@ -97,7 +97,7 @@ impl Broker {
             return self.on_markers_lost(now, markers);
         };
         let outcomes = outcomes(&response);
-        let sent = &mut self.transactions.markers;
+        let sent = &mut self.markers;
         for marker in markers {
             for target in &marker.targets {
                 let (topic, index) = target;
@@ -111,16 +111,16 @@ impl Broker {
                 }
             }
         }
-        self.transactions.markers_due = true;
+        self.markers_due = true;
     }
 
     /// Nobody knows which of these markers are written.
     pub(crate) fn on_markers_lost(&mut self, now: Time, markers: &[Marker]) {
         for marker in markers {
             for target in &marker.targets {
-                self.transactions.markers.on_lost(now, marker, target);
+                self.markers.on_lost(now, marker, target);
             }
         }
-        self.transactions.markers_due = true;
+        self.markers_due = true;
     }
 }

@@ -3,43 +3,35 @@
 //! Reading order: `finding` (who coordinates what), `loading` (how a partition of any internal topic becomes a coordinator's
 //! state, and how that ends), `writing` (how decisions get there), `groups` (consumer groups, in `__consumer_offsets`),
 //! `transactions`, `markers` and `epoch_recovery` (transactions, in `__transaction_state`), `waits`, `answers` and
-//! `transaction_answers` (answers that wait until what they reveal is committed).
+//! `transaction_answers` (answers that wait until what they reveal is committed). Steps that need connections, parked requests
+//! or the controller are in `coordinator_steps`.
 
-pub(super) mod answers;
-pub(super) mod epoch_recovery;
-pub(super) mod finding;
-mod group_config;
-pub(super) mod groups;
+pub(crate) mod answers;
+pub(crate) mod epoch_recovery;
+pub(crate) mod finding;
+pub(crate) mod group_config;
+pub(crate) mod groups;
 mod loading;
 mod markers;
-pub(super) mod transaction_answers;
-pub(super) mod transactions;
-pub(super) mod waits;
-mod writing;
+pub(crate) mod transaction_answers;
+pub(crate) mod transactions;
+pub(crate) mod waits;
+pub(crate) mod writing;
 
-use klar_base::ids::Time;
+use crate::node::Node;
+use crate::replicas::Replicas;
+use groups::Groups;
 use klar_inspect::CoordinatorLoad;
+use transactions::Transactions;
 
-use super::Broker;
-
-impl Broker {
-    /// What every verb does for coordinators at its end.
-    pub(super) fn drive_coordinators(&mut self, now: Time) {
-        self.tell_coordinators();
-        loop {
-            self.drive_groups(now);
-            self.drive_transactions(now);
-            if !self.answer_all_later(now) {
-                break;
-            }
-        }
-        self.answer_gated();
-    }
-
-    /// The partitions of internal topics that this broker leads and has not finished reading.
-    pub(super) fn loads(&self) -> Vec<CoordinatorLoad> {
-        let groups = self.groups.led.loads(&self.node, &self.replicas);
-        let transactions = self.transactions.led.loads(&self.node, &self.replicas);
-        groups.chain(transactions).collect()
-    }
+/// The partitions of internal topics that this broker leads and has not finished reading.
+pub(crate) fn loads(
+    node: &Node,
+    replicas: &Replicas,
+    groups: &Groups,
+    transactions: &Transactions,
+) -> Vec<CoordinatorLoad> {
+    let groups = groups.led.loads(node, replicas);
+    let transactions = transactions.led.loads(node, replicas);
+    groups.chain(transactions).collect()
 }

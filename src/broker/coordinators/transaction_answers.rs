@@ -1,5 +1,7 @@
 //! The answers of a transaction's coordinator. They may wait, and turn into errors meanwhile.
 
+use super::answers::refusal_code;
+use crate::request::{Answer, Answered, Asked};
 use klar_state::group;
 use klar_state::txn::Refusal;
 use klar_wire::ErrorCode;
@@ -10,9 +12,6 @@ use klar_wire::messages::add_partitions_to_txn::{
 use klar_wire::messages::describe_transactions::{DescribeTransactionsResponse, TransactionState};
 use klar_wire::messages::end_txn::EndTxnResponse;
 use klar_wire::messages::init_producer_id::InitProducerIdResponse;
-
-use super::answers::refusal_code;
-use crate::dispatch::{Answer, Answered, Asked};
 
 const NONE: i64 = -1;
 

@@ -1,13 +1,15 @@
 //! Appends what coordinators decide to the partitions of internal topics.
 
 use bytes::Bytes;
+
+use super::loading::Shards;
+use crate::node::Node;
+use crate::partition_key::PartitionKey;
+use crate::replicas::Replicas;
+use crate::replicas::partition::Role;
 use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Time};
 use klar_wire::EncodeError;
 use klar_wire::records::BatchBuilder;
-
-use super::loading::Shards;
-use crate::Broker;
-use crate::replicas::partition::{PartitionKey, Role};
 
 /// Bytes of records put into one batch where it may end.
 const BATCH_BYTES: usize = 512 * 1024;
@@ -25,69 +27,75 @@ type Place = (
 /// A record's key, and its value unless it says that something is gone.
 type KeyValue = (Bytes, Option<Bytes>);
 
-impl Broker {
-    /// Whether what is decided in a partition of an internal topic can be written now.
-    pub(super) fn may_write<S>(&self, led: &Shards<S>, index: i32) -> bool {
-        let coordinator = led.by_partition.get(&index);
-        let partition = coordinator.and_then(|c| self.replicas.partition(c.key));
-        match partition.map(|partition| &partition.role) {
-            Some(Role::Leader(leader)) => leader.judge_append().is_ok(),
-            _ => false,
-        }
+/// Whether what is decided in a partition of an internal topic can be written now.
+pub(crate) fn may_write<S>(replicas: &Replicas, led: &Shards<S>, index: i32) -> bool {
+    let coordinator = led.by_partition.get(&index);
+    let partition = coordinator.and_then(|c| replicas.partition(c.key));
+    match partition.map(|partition| &partition.role) {
+        Some(Role::Leader(leader)) => leader.judge_append().is_ok(),
+        _ => false,
     }
+}
 
-    /// Appends records to a partition, and returns where they end. A batch may end before the records for which `may_end` says
-    /// so.
-    pub(super) fn write_state<R>(
-        &mut self,
-        now: Time,
-        (key, epoch, transaction): Place,
-        records: &[R],
-        encode: impl Fn(&R) -> Result<KeyValue, EncodeError>,
-        may_end: impl Fn(usize) -> bool,
-    ) -> Result<Option<Offset>, String> {
-        let (mut from, mut end) = (0, None);
-        while from < records.len() {
-            let mut batch = match transaction {
-                Some((id, epoch)) => {
-                    let batch = BatchBuilder::new().transactional();
-                    batch.producer(id, epoch, NO_SEQUENCE)
-                }
-                None => BatchBuilder::new(),
-            };
-            let mut taken = 0;
-            for record in &records[from..] {
-                let (key, value) = encode(record).map_err(|error| error.to_string())?;
-                batch.push(now.as_ms(), Some(&key), value.as_deref(), &[]);
-                taken += 1;
-                if batch.bytes() >= BATCH_BYTES && may_end(from + taken) {
-                    break;
-                }
+/// Appends records to a partition, and returns where they end. A batch may end before the records for which `may_end` says
+/// so.
+pub(super) fn write_state<R>(
+    node: &mut Node,
+    replicas: &mut Replicas,
+    now: Time,
+    (key, epoch, transaction): Place,
+    records: &[R],
+    encode: impl Fn(&R) -> Result<KeyValue, EncodeError>,
+    may_end: impl Fn(usize) -> bool,
+) -> Result<Option<Offset>, String> {
+    let (mut from, mut end) = (0, None);
+    while from < records.len() {
+        let mut batch = match transaction {
+            Some((id, epoch)) => {
+                let batch = BatchBuilder::new().transactional();
+                batch.producer(id, epoch, NO_SEQUENCE)
             }
-            from += taken;
-            let batch = Bytes::from(batch.build().map_err(|error| error.to_string())?);
-            end = Some(self.append_state(now, (key, epoch), batch, taken)?);
+            None => BatchBuilder::new(),
+        };
+        let mut taken = 0;
+        for record in &records[from..] {
+            let (key, value) = encode(record).map_err(|error| error.to_string())?;
+            batch.push(now.as_ms(), Some(&key), value.as_deref(), &[]);
+            taken += 1;
+            if batch.bytes() >= BATCH_BYTES && may_end(from + taken) {
+                break;
+            }
         }
-        Ok(end)
+        from += taken;
+        let batch = Bytes::from(batch.build().map_err(|error| error.to_string())?);
+        end = Some(append_state(
+            node,
+            replicas,
+            now,
+            (key, epoch),
+            batch,
+            taken,
+        )?);
     }
+    Ok(end)
+}
 
-    fn append_state(
-        &mut self,
-        now: Time,
-        (key, epoch): (PartitionKey, LeaderEpoch),
-        batch: Bytes,
-        count: usize,
-    ) -> Result<Offset, String> {
-        let topic = self.replicas.topics.get_mut(&key.0);
-        let partition = topic.and_then(|topic| topic.partition_mut(key.1));
-        let log = partition.and_then(|partition| partition.log.as_mut());
-        let log = log.ok_or("its log is gone")?;
-        let bytes = batch.len();
-        let appended = log.append(&mut *self.node.disk, now, batch, epoch);
-        self.replicas.take_log_notes(&mut self.node, now, key);
-        let appended = appended.map_err(|error| error.to_string())?;
-        self.replicas
-            .on_appended(&mut self.node, now, key, count as u64, bytes);
-        Ok(appended.last + 1)
-    }
+fn append_state(
+    node: &mut Node,
+    replicas: &mut Replicas,
+    now: Time,
+    (key, epoch): (PartitionKey, LeaderEpoch),
+    batch: Bytes,
+    count: usize,
+) -> Result<Offset, String> {
+    let topic = replicas.topics.get_mut(&key.0);
+    let partition = topic.and_then(|topic| topic.partition_mut(key.1));
+    let log = partition.and_then(|partition| partition.log.as_mut());
+    let log = log.ok_or("its log is gone")?;
+    let bytes = batch.len();
+    let appended = log.append(&mut *node.disk, now, batch, epoch);
+    replicas.take_log_notes(node, now, key);
+    let appended = appended.map_err(|error| error.to_string())?;
+    replicas.on_appended(node, now, key, count as u64, bytes);
+    Ok(appended.last + 1)
 }

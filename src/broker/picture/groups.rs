@@ -3,6 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::Shown;
+use crate::coordinators::groups::Groups;
+use crate::node::Node;
 use klar_base::ids::{BrokerId, PartitionIndex, ProducerId, Time};
 use klar_inspect::{
     GroupMember, GroupOffset, GroupSnapshot, GroupType, PendingOffset, Reconciliation,
@@ -14,33 +17,36 @@ use klar_state::group::{
 };
 use klar_state::metadata::Image;
 
-use crate::Broker;
-
 /// What the last picture showed of groups, each with the change it showed.
 #[derive(Debug, Default)]
 pub(super) struct GroupCache {
     shown: BTreeMap<String, (u64, Arc<GroupSnapshot>)>,
 }
 
-impl Broker {
+impl Shown {
     /// Every group this broker coordinates, by name.
-    pub(super) fn show_groups(&mut self) -> Arc<Vec<Arc<GroupSnapshot>>> {
-        if let Some(shown) = &self.shown.groups {
+    pub(crate) fn show_groups(
+        &mut self,
+        node: &Node,
+        groups: &mut Groups,
+    ) -> Arc<Vec<Arc<GroupSnapshot>>> {
+        let changed = std::mem::take(&mut groups.unshown);
+        if let Some(shown) = self.groups.as_ref().filter(|_| !changed) {
             return Arc::clone(shown);
         }
-        let mut before = std::mem::take(&mut self.shown.group_cache.shown);
+        let mut before = std::mem::take(&mut self.group_cache.shown);
         let mut now = BTreeMap::new();
-        for (index, shard) in self.groups.shards() {
+        for (index, shard) in groups.shards() {
             for (name, group) in shard.groups() {
                 let same = before.remove(name).filter(|(at, _)| *at == group.changed());
                 let snapshot = match same {
                     Some((_, snapshot)) => snapshot,
                     None => {
-                        let bare = bare(self.node.config.id, index, name, group);
+                        let bare = bare(node.config.id, index, name, group);
                         let shown = match group.kind() {
                             GroupKind::Classic(classic) => show_classic(bare, classic),
                             GroupKind::Consumer(consumer) => {
-                                show_consumer(bare, shard, &self.node.image, consumer)
+                                show_consumer(bare, shard, &node.image, consumer)
                             }
                         };
                         Arc::new(shown)
@@ -50,9 +56,9 @@ impl Broker {
             }
         }
         let shown: Vec<_> = now.values().map(|(_, group)| Arc::clone(group)).collect();
-        self.shown.group_cache.shown = now;
+        self.group_cache.shown = now;
         let shown = Arc::new(shown);
-        self.shown.groups = Some(Arc::clone(&shown));
+        self.groups = Some(Arc::clone(&shown));
         shown
     }
 }

@@ -7,6 +7,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::{Edition, Shown};
+use crate::node::Node;
+use crate::partition_key::PartitionKey;
+use crate::replicas::Replicas;
 use klar_base::ids::{Offset, ProducerId};
 use klar_inspect::{
     LANE_CELLS, Lane, LaneFocus, PICTURE_CELLS, TransactionOutcome, TransactionSpan,
@@ -14,10 +18,6 @@ use klar_inspect::{
 use klar_state::contents::{Window, outcome};
 use klar_storage::{AbortedTransaction, Disk, Log, ReadError};
 use klar_wire::records::batches;
-
-use super::Edition;
-use crate::Broker;
-use crate::replicas::partition::PartitionKey;
 
 /// Log bytes read for the lanes of one picture.
 const BUDGET_BYTES: usize = 4 * 1024 * 1024;
@@ -41,26 +41,32 @@ struct Budget {
     exhausted: bool,
 }
 
-impl Broker {
-    pub(super) fn show_lanes(&mut self, focus: &[LaneFocus]) -> Vec<Arc<Lane>> {
+impl Shown {
+    pub(crate) fn show_lanes(
+        &mut self,
+        node: &mut Node,
+        replicas: &mut Replicas,
+        changed: &mut u64,
+        focus: &[LaneFocus],
+    ) -> Vec<Arc<Lane>> {
         let mut budget = Budget {
             bytes: BUDGET_BYTES,
             unpack_bytes: UNPACKED_BYTES,
             cells: PICTURE_CELLS,
             exhausted: false,
         };
-        let mut before = std::mem::take(&mut self.shown.lanes.lanes);
+        let mut before = std::mem::take(&mut self.lanes.lanes);
         let mut lanes = Vec::new();
         let ranges = focus.iter().flat_map(|one| {
             let ranges = one.ranges.iter();
             ranges.map(move |range| (one.topic.as_str(), range))
         });
         for (name, (partition, from, count)) in ranges {
-            let Some(id) = self.node.image.topic_named(name).map(|topic| topic.id) else {
+            let Some(id) = node.image.topic_named(name).map(|topic| topic.id) else {
                 continue;
             };
             let key = (id, partition.0);
-            let topic = self.replicas.topics.get_mut(&id);
+            let topic = replicas.topics.get_mut(&id);
             let index = usize::try_from(partition.0).ok();
             let state = topic
                 .zip(index)
@@ -72,13 +78,13 @@ impl Broker {
             let mut window = kept.map(|(_, window)| window).unwrap_or_default();
             let count = (*count).min(LANE_CELLS).min(budget.cells);
             window.move_to(log.log_start()..log.log_end(), *from, count);
-            read_on(&mut window, log, &mut *self.node.disk, count, &mut budget);
-            let transactions = spans(&window, log, &mut *self.node.disk);
+            read_on(&mut window, log, &mut *node.disk, count, &mut budget);
+            let transactions = spans(&window, log, &mut *node.disk);
             lanes.push(window.show(name, *partition, transactions));
-            self.shown.lanes.lanes.insert(key, (edition, window));
+            self.lanes.lanes.insert(key, (edition, window));
         }
         if budget.exhausted {
-            self.changed += 1;
+            *changed += 1;
         }
         lanes
     }

@@ -6,7 +6,7 @@
 
 mod groups;
 mod lanes;
-mod quorum;
+pub(crate) mod quorum;
 mod record;
 mod replicas;
 mod segment;
@@ -15,11 +15,15 @@ mod transactions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::connections::Connections;
+use crate::node::Node;
+use crate::replicas::partition::{Partition, Topic};
+use crate::replicas::{Replicas, Unshown};
 use klar_base::ids::{BrokerEpoch, LeaderEpoch, Offset, PartitionIndex, Time, TopicId};
 use klar_inspect::{
-    BrokerSnapshot, BrokerState, ConfigValue, ConnectionSnapshot, CoordinatorLoad, Focus,
-    GroupSnapshot, InFlight, Lane, QuorumSnapshot, RecordAnswer, RegistrationSnapshot,
-    SegmentDetail, TopicSnapshot, Totals,
+    BrokerSnapshot, BrokerState, ConfigValue, ConnectionSnapshot, CoordinatorLoad, GroupSnapshot,
+    InFlight, Lane, QuorumSnapshot, RecordAnswer, RegistrationSnapshot, SegmentDetail,
+    TopicSnapshot, Totals,
 };
 use klar_state::metadata::decide::is_internal;
 use klar_state::metadata::{ConfigSource, TopicImage};
@@ -28,12 +32,9 @@ use lanes::LaneCache;
 use record::RecordCache;
 use replicas::show_partition;
 use segment::SegmentCache;
-pub use transactions::ShownTransaction;
 use transactions::TransactionCache;
 
-use crate::Broker;
-use crate::replicas::Unshown;
-use crate::replicas::partition::{Partition, Topic};
+pub use transactions::ShownTransaction;
 
 /// One broker at one moment. What did not change since the last picture is the same allocation.
 #[derive(Debug, Clone)]
@@ -62,7 +63,7 @@ pub struct BrokerPicture {
     ///
     /// [`IN_FLIGHT_SHOWN`]: klar_inspect::IN_FLIGHT_SHOWN
     pub in_flight: Vec<InFlight>,
-    /// The newest first, at most [`CONNECTIONS_SHOWN`].
+    /// The newest first, at most [`crate::CONNECTIONS_SHOWN`].
     pub connections: Arc<Vec<ConnectionSnapshot>>,
     /// Clients' connections that ended, oldest first, at most [`GONE_KEPT`].
     ///
@@ -72,9 +73,6 @@ pub struct BrokerPicture {
     pub record: Option<Arc<RecordAnswer>>,
     pub segment: Option<Arc<SegmentDetail>>,
 }
-
-/// Connections a picture lists; `broker.connections` counts all.
-pub const CONNECTIONS_SHOWN: usize = 256;
 
 /// What the last picture showed.
 #[derive(Debug, Default)]
@@ -126,162 +124,77 @@ impl Shown {
             ..Shown::default()
         }
     }
-}
 
-impl Broker {
-    /// Has the next picture look at every topic again, also at those of which only time passed.
-    pub fn show_anew(&mut self) {
-        let replicas = &mut self.replicas;
-        replicas.unshown.topics.extend(replicas.topics.keys());
-    }
-
-    /// What the broker shows of itself now, with contents for what `focus` names.
-    pub fn picture(&mut self, now: Time, focus: &Focus) -> BrokerPicture {
-        for lanes in &focus.lanes {
-            if let Some(topic) = self.node.image.topic_named(&lanes.topic) {
-                self.replicas.unshown.touch(topic.id);
-            }
-        }
-        let topics = self.show_topics(now);
-        let lanes = self.show_lanes(&focus.lanes);
-        let record = self.show_record(now, focus.record.as_ref());
-        let segment = self.show_segment(now, focus.segment.as_ref());
-        BrokerPicture {
-            time: now,
-            cluster_id: self.node.config.cluster_id.clone(),
-            broker_epoch: self.node.epoch,
-            broker: self.show_broker(),
-            topics,
-            groups: self.show_groups(),
-            transactions: self.show_transactions(),
-            loading: self.loads(),
-            totals: self.totals,
-            quorum: self.show_quorum(now),
-            applied: self.control.applied,
-            registrations: self.show_registrations(),
-            in_flight: self.show_in_flight(),
-            connections: self.connections.shown(self.node.config.id),
-            gone: self.connections.gone(),
-            lanes,
-            record,
-            segment,
-        }
-    }
-
-    fn show_topics(&mut self, now: Time) -> Arc<Vec<Arc<TopicSnapshot>>> {
+    pub(crate) fn show_topics(
+        &mut self,
+        node: &Node,
+        replicas: &mut Replicas,
+        now: Time,
+    ) -> Arc<Vec<Arc<TopicSnapshot>>> {
         let Unshown {
             topics: touched,
             list,
-        } = std::mem::take(&mut self.replicas.unshown);
+        } = std::mem::take(&mut replicas.unshown);
         if list {
-            self.shown.topics = None;
+            self.topics = None;
         }
-        let Some(mut list) = self.shown.topics.take() else {
-            return self.show_all_topics(now, &touched);
+        let Some(mut list) = self.topics.take() else {
+            return self.show_all_topics(node, replicas, now, &touched);
         };
         for id in touched {
-            let place = self.shown.places.get(&id).copied();
-            let fresh = self
-                .replicas
+            let place = self.places.get(&id).copied();
+            let fresh = replicas
                 .topics
                 .get(&id)
-                .map(|topic| self.show_topic(now, topic));
+                .map(|topic| show_topic(node, now, topic));
             if let (Some(place), Some(fresh)) = (place, fresh) {
                 let list = Arc::make_mut(&mut list);
                 let before = std::mem::replace(&mut list[place], fresh);
                 let after = bytes_of(&list[place]);
-                self.shown.log_bytes = (self.shown.log_bytes + after) - bytes_of(&before);
-                self.remember(id, Arc::clone(&list[place]));
+                self.log_bytes = (self.log_bytes + after) - bytes_of(&before);
+                remember(replicas, id, Arc::clone(&list[place]));
             }
         }
-        self.shown.topics = Some(Arc::clone(&list));
+        self.topics = Some(Arc::clone(&list));
         list
     }
 
     fn show_all_topics(
         &mut self,
+        node: &Node,
+        replicas: &mut Replicas,
         now: Time,
         touched: &BTreeSet<TopicId>,
     ) -> Arc<Vec<Arc<TopicSnapshot>>> {
-        let ids: Vec<TopicId> = self
-            .node
-            .image
-            .topics_by_name()
-            .map(|topic| topic.id)
-            .collect();
+        let ids: Vec<TopicId> = node.image.topics_by_name().map(|topic| topic.id).collect();
         let mut list = Vec::with_capacity(ids.len());
-        self.shown.places.clear();
+        self.places.clear();
         for id in ids {
-            let Some(topic) = self.replicas.topics.get(&id) else {
+            let Some(topic) = replicas.topics.get(&id) else {
                 continue;
             };
             let shown = match &topic.shown {
                 Some(shown) if !touched.contains(&id) => Arc::clone(shown),
-                _ => self.show_topic(now, topic),
+                _ => show_topic(node, now, topic),
             };
-            self.shown.places.insert(id, list.len());
-            self.remember(id, Arc::clone(&shown));
+            self.places.insert(id, list.len());
+            remember(replicas, id, Arc::clone(&shown));
             list.push(shown);
         }
-        self.shown.log_bytes = list.iter().map(|topic| bytes_of(topic)).sum();
+        self.log_bytes = list.iter().map(|topic| bytes_of(topic)).sum();
         let list = Arc::new(list);
-        self.shown.topics = Some(Arc::clone(&list));
+        self.topics = Some(Arc::clone(&list));
         list
     }
 
-    fn remember(&mut self, id: TopicId, shown: Arc<TopicSnapshot>) {
-        if let Some(topic) = self.replicas.topics.get_mut(&id) {
-            topic.shown = Some(shown);
-        }
-    }
-
-    fn show_topic(&self, now: Time, topic: &Topic) -> Arc<TopicSnapshot> {
-        let image = self
-            .node
-            .image
-            .topic(topic.id)
-            .expect("topics are those of the image");
-        // Whatever changes them forgets what was shown.
-        let configs = match &topic.shown {
-            Some(shown) => Arc::clone(&shown.configs),
-            None => Arc::new(self.show_configs(image)),
-        };
-        let partitions = topic.partitions.iter().zip(&image.partitions).enumerate();
-        let factor = image.partitions.first().map_or(0, |p| p.replicas.len());
-        Arc::new(TopicSnapshot {
-            name: image.name.clone(),
-            id: topic.id,
-            internal: is_internal(&image.name),
-            replication_factor: i16::try_from(factor).unwrap_or(i16::MAX),
-            configs,
-            partitions: partitions
-                .map(|(index, (partition, image))| {
-                    let index = PartitionIndex(i32::try_from(index).unwrap_or(i32::MAX));
-                    show_partition(now, self.node.config.id, index, partition, image)
-                })
-                .collect(),
-        })
-    }
-
-    fn show_configs(&self, image: &TopicImage) -> Vec<ConfigValue> {
-        let all = |_: &str| true;
-        let configs = self
-            .node
-            .settings
-            .topic_configs(&self.node.image, &image.configs, all);
-        let configs = configs.into_iter().map(|(row, config)| ConfigValue {
-            name: row.name,
-            value: config.value.unwrap_or_default(),
-            set: config.source == ConfigSource::Topic,
-            doc: row.doc,
-        });
-        configs.collect()
-    }
-
-    fn show_broker(&mut self) -> Arc<BrokerSnapshot> {
-        let connections = u32::try_from(self.connections.count()).unwrap_or(u32::MAX);
-        let log_bytes = self.shown.log_bytes;
-        if let Some(shown) = &mut self.shown.broker {
+    pub(crate) fn show_broker(
+        &mut self,
+        node: &Node,
+        connections: &Connections,
+    ) -> Arc<BrokerSnapshot> {
+        let connections = u32::try_from(connections.count()).unwrap_or(u32::MAX);
+        let log_bytes = self.log_bytes;
+        if let Some(shown) = &mut self.broker {
             if (shown.connections, shown.log_bytes) != (connections, log_bytes) {
                 // Copies the settings only if somebody still holds the last picture.
                 let changed = Arc::make_mut(shown);
@@ -289,23 +202,70 @@ impl Broker {
             }
             return Arc::clone(shown);
         }
-        let settings = self.node.settings.all(&self.node.image);
-        let listen = self.node.config.between_brokers().address;
+        let settings = node.settings.all(&node.image);
+        let listen = node.config.between_brokers().address;
         let shown = Arc::new(BrokerSnapshot {
-            id: self.node.config.id,
+            id: node.config.id,
             host: listen.ip().to_string(),
             port: listen.port(),
             state: BrokerState::Running,
-            started: self.shown.started,
+            started: self.started,
             registration: None,
-            recovery: self.shown.recovery.clone(),
+            recovery: self.recovery.clone(),
             connections,
             log_bytes,
             settings,
         });
-        self.shown.broker = Some(Arc::clone(&shown));
+        self.broker = Some(Arc::clone(&shown));
         shown
     }
+}
+
+fn remember(replicas: &mut Replicas, id: TopicId, shown: Arc<TopicSnapshot>) {
+    if let Some(topic) = replicas.topics.get_mut(&id) {
+        topic.shown = Some(shown);
+    }
+}
+
+fn show_topic(node: &Node, now: Time, topic: &Topic) -> Arc<TopicSnapshot> {
+    let image = node
+        .image
+        .topic(topic.id)
+        .expect("topics are those of the image");
+    // Whatever changes them forgets what was shown.
+    let configs = match &topic.shown {
+        Some(shown) => Arc::clone(&shown.configs),
+        None => Arc::new(show_configs(node, image)),
+    };
+    let partitions = topic.partitions.iter().zip(&image.partitions).enumerate();
+    let factor = image.partitions.first().map_or(0, |p| p.replicas.len());
+    Arc::new(TopicSnapshot {
+        name: image.name.clone(),
+        id: topic.id,
+        internal: is_internal(&image.name),
+        replication_factor: i16::try_from(factor).unwrap_or(i16::MAX),
+        configs,
+        partitions: partitions
+            .map(|(index, (partition, image))| {
+                let index = PartitionIndex(i32::try_from(index).unwrap_or(i32::MAX));
+                show_partition(now, node.config.id, index, partition, image)
+            })
+            .collect(),
+    })
+}
+
+fn show_configs(node: &Node, image: &TopicImage) -> Vec<ConfigValue> {
+    let all = |_: &str| true;
+    let configs = node
+        .settings
+        .topic_configs(&node.image, &image.configs, all);
+    let configs = configs.into_iter().map(|(row, config)| ConfigValue {
+        name: row.name,
+        value: config.value.unwrap_or_default(),
+        set: config.source == ConfigSource::Topic,
+        doc: row.doc,
+    });
+    configs.collect()
 }
 
 fn bytes_of(topic: &TopicSnapshot) -> u64 {

@@ -1,5 +1,11 @@
 //! What a broker shows of the quorum, of the brokers in its metadata, and of requests without an answer.
 
+use crate::connections::Connections;
+use crate::control::Control;
+use crate::node::Node;
+use crate::parked::{Parked, Waiting};
+use crate::partition_key::PartitionKey;
+use crate::replicas::Replicas;
 use klar_base::ids::{ConnectionId, Offset, PartitionIndex, Time};
 use klar_inspect::{
     Asker, IN_FLIGHT_PARTITIONS, IN_FLIGHT_SHOWN, InFlight, MetadataSnapshot, QuorumReplica,
@@ -8,107 +14,106 @@ use klar_inspect::{
 use klar_state::quorum::{QuorumView, ReplicaView};
 use klar_wire::ApiKey;
 
-use crate::Broker;
-use crate::parked::Waiting;
-use crate::replicas::partition::PartitionKey;
+pub(crate) fn show_quorum(node: &Node, control: &Control, now: Time) -> QuorumSnapshot {
+    let log = control.metadata_log.log();
+    let log_end = log.log_end();
+    let newest = control.metadata_log.snapshots.newest();
+    let shown = QuorumSnapshot {
+        log_end,
+        log_start: log.log_start(),
+        snapshot: newest.map(|id| MetadataSnapshot {
+            end_offset: id.end,
+            epoch: id.epoch,
+        }),
+        ..QuorumSnapshot::default()
+    };
+    show_members(now, &control.quorum_view(node, now), shown)
+}
 
-impl Broker {
-    pub(super) fn show_quorum(&self, now: Time) -> QuorumSnapshot {
-        let log = self.control.metadata_log.log();
-        let log_end = log.log_end();
-        let newest = self.control.metadata_log.snapshots.newest();
-        let shown = QuorumSnapshot {
-            log_end,
-            log_start: log.log_start(),
-            snapshot: newest.map(|id| MetadataSnapshot {
-                end_offset: id.end,
-                epoch: id.epoch,
-            }),
-            ..QuorumSnapshot::default()
-        };
-        show_members(now, &self.quorum_view(now), shown)
-    }
+/// Every broker as the applied metadata has it.
+pub(crate) fn show_registrations(node: &Node) -> Vec<RegistrationSnapshot> {
+    let shown = node.image.brokers().map(|broker| RegistrationSnapshot {
+        broker: broker.id,
+        epoch: broker.epoch,
+        fenced: broker.fenced,
+        in_controlled_shutdown: broker.in_controlled_shutdown,
+    });
+    shown.collect()
+}
 
-    /// The metadata quorum as this broker sees it.
-    pub(crate) fn quorum_view(&self, now: Time) -> QuorumView {
-        self.control
-            .see_quorum(&self.node, |quorum, log| quorum.describe(now, log))
-    }
+/// What this broker asked others, then what clients wait for here. What brokers wait for is theirs to tell.
+pub(crate) fn show_in_flight(
+    node: &Node,
+    control: &Control,
+    replicas: &Replicas,
+    parked: &Parked,
+    connections: &Connections,
+) -> Vec<InFlight> {
+    let asked = node.peers.in_flight().map(|one| InFlight {
+        from: Asker::Broker(node.config.id),
+        to: one.to,
+        api: api_name(one.api, one.version),
+        since: one.since,
+        waits_for: WaitsFor::Answer,
+        partitions: if one.is_replication {
+            partition_names(replicas, replicas.fetched_from(one.to))
+        } else {
+            Vec::new()
+        },
+    });
+    let waiting = parked.iter();
+    let waiting = waiting.filter_map(|(id, waiting)| {
+        show_waiting(node, control, replicas, connections, id, waiting)
+    });
+    asked.chain(waiting).take(IN_FLIGHT_SHOWN).collect()
+}
 
-    /// Every broker as the applied metadata has it.
-    pub(super) fn show_registrations(&self) -> Vec<RegistrationSnapshot> {
-        let shown = self
-            .node
-            .image
-            .brokers()
-            .map(|broker| RegistrationSnapshot {
-                broker: broker.id,
-                epoch: broker.epoch,
-                fenced: broker.fenced,
-                in_controlled_shutdown: broker.in_controlled_shutdown,
-            });
-        shown.collect()
-    }
+fn show_waiting(
+    node: &Node,
+    control: &Control,
+    replicas: &Replicas,
+    connections: &Connections,
+    id: ConnectionId,
+    waiting: &Waiting,
+) -> Option<InFlight> {
+    let connection = connections.get(id)?;
+    let (api, version) = connection.last_api?;
+    let (waits_for, keys) = match waiting {
+        Waiting::Fetch(wait) if wait.is_replicas() => return None,
+        Waiting::Metadata(_) => return None,
+        _ if !klar_wire::apis::api(api).on_broker => return None,
+        Waiting::Fetch(wait) => (WaitsFor::Records, &wait.watched[..]),
+        Waiting::Deletion(wait) => (WaitsFor::Replicas, &wait.waits_at[..]),
+        Waiting::Markers(wait) => (WaitsFor::Replicas, &wait.waits_at[..]),
+        Waiting::Joining(_) => (WaitsFor::Coordinator, &[][..]),
+        Waiting::Produce(wait) if wait.waits_at.is_empty() => (WaitsFor::Durability, &[][..]),
+        Waiting::Produce(wait) => (WaitsFor::Replicas, &wait.waits_at[..]),
+        Waiting::Committed(_) | Waiting::Spreading(_) => (WaitsFor::Durability, &[][..]),
+        Waiting::Forwarded | Waiting::ProducerId(_) => (WaitsFor::Controller, &[][..]),
+        Waiting::Group(wait) if wait.answer.is_some() => (WaitsFor::Replicas, &[][..]),
+        Waiting::Group(_) => (WaitsFor::Group, &[][..]),
+        Waiting::Later(_) if !control.has_joined() => (WaitsFor::Joining, &[][..]),
+        Waiting::Later(_) => (WaitsFor::Coordinator, &[][..]),
+    };
+    Some(InFlight {
+        from: Asker::Client(id),
+        to: node.config.id,
+        api: api_name(api, version),
+        since: connection.active,
+        waits_for,
+        partitions: partition_names(replicas, keys.iter().copied()),
+    })
+}
 
-    /// What this broker asked others, then what clients wait for here. What brokers wait for is theirs to tell.
-    pub(super) fn show_in_flight(&self) -> Vec<InFlight> {
-        let asked = self.node.peers.in_flight().map(|one| InFlight {
-            from: Asker::Broker(self.node.config.id),
-            to: one.to,
-            api: api_name(one.api, one.version),
-            since: one.since,
-            waits_for: WaitsFor::Answer,
-            partitions: if one.is_replication {
-                self.partition_names(self.replicas.fetched_from(one.to))
-            } else {
-                Vec::new()
-            },
-        });
-        let waiting = self.parked.iter();
-        let waiting = waiting.filter_map(|(id, waiting)| self.show_waiting(id, waiting));
-        asked.chain(waiting).take(IN_FLIGHT_SHOWN).collect()
-    }
-
-    fn show_waiting(&self, id: ConnectionId, waiting: &Waiting) -> Option<InFlight> {
-        let connection = self.connections.get(id)?;
-        let (api, version) = connection.last_api?;
-        let (waits_for, keys) = match waiting {
-            Waiting::Fetch(wait) if wait.is_replicas() => return None,
-            Waiting::Metadata(_) => return None,
-            _ if !klar_wire::apis::api(api).on_broker => return None,
-            Waiting::Fetch(wait) => (WaitsFor::Records, &wait.watched[..]),
-            Waiting::Deletion(wait) => (WaitsFor::Replicas, &wait.waits_at[..]),
-            Waiting::Markers(wait) => (WaitsFor::Replicas, &wait.waits_at[..]),
-            Waiting::Joining(_) => (WaitsFor::Coordinator, &[][..]),
-            Waiting::Produce(wait) if wait.waits_at.is_empty() => (WaitsFor::Durability, &[][..]),
-            Waiting::Produce(wait) => (WaitsFor::Replicas, &wait.waits_at[..]),
-            Waiting::Committed(_) | Waiting::Spreading(_) => (WaitsFor::Durability, &[][..]),
-            Waiting::Forwarded | Waiting::ProducerId(_) => (WaitsFor::Controller, &[][..]),
-            Waiting::Group(wait) if wait.answer.is_some() => (WaitsFor::Replicas, &[][..]),
-            Waiting::Group(_) => (WaitsFor::Group, &[][..]),
-            Waiting::Later(_) if !self.control.has_joined() => (WaitsFor::Joining, &[][..]),
-            Waiting::Later(_) => (WaitsFor::Coordinator, &[][..]),
-        };
-        Some(InFlight {
-            from: Asker::Client(id),
-            to: self.node.config.id,
-            api: api_name(api, version),
-            since: connection.active,
-            waits_for,
-            partitions: self.partition_names(keys.iter().copied()),
-        })
-    }
-
-    fn partition_names(
-        &self,
-        keys: impl Iterator<Item = PartitionKey>,
-    ) -> Vec<(String, PartitionIndex)> {
-        let named = keys.filter_map(|(id, index)| {
-            let topic = self.replicas.topics.get(&id)?;
-            Some((topic.name.to_string(), PartitionIndex(index)))
-        });
-        named.take(IN_FLIGHT_PARTITIONS).collect()
-    }
+fn partition_names(
+    replicas: &Replicas,
+    keys: impl Iterator<Item = PartitionKey>,
+) -> Vec<(String, PartitionIndex)> {
+    let named = keys.filter_map(|(id, index)| {
+        let topic = replicas.topics.get(&id)?;
+        Some((topic.name.to_string(), PartitionIndex(index)))
+    });
+    named.take(IN_FLIGHT_PARTITIONS).collect()
 }
 
 fn api_name(api: ApiKey, version: i16) -> String {

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
+use super::{Edition, Shown};
+use crate::node::Node;
+use crate::replicas::Replicas;
 use klar_base::ids::{Offset, Time, TopicId};
 use klar_inspect::{BatchDetail, RecordAnswer, RecordFocus};
 use klar_state::contents::record_in;
 use klar_storage::{Disk, Log};
 use klar_wire::records::BatchView;
-
-use super::Edition;
-use crate::Broker;
 
 /// Milliseconds between two looks at a record that could not be read.
 const LOOK_AGAIN_MS: i64 = 500;
@@ -43,27 +43,28 @@ enum Again {
     At(Time),
 }
 
-impl Broker {
-    pub(super) fn show_record(
+impl Shown {
+    pub(crate) fn show_record(
         &mut self,
+        node: &mut Node,
+        replicas: &mut Replicas,
         now: Time,
         focus: Option<&RecordFocus>,
     ) -> Option<Arc<RecordAnswer>> {
         let Some(focus) = focus else {
-            self.shown.record.shown = None;
+            self.record.shown = None;
             return None;
         };
-        let image = self.node.image.topic_named(&focus.topic)?;
+        let image = node.image.topic_named(&focus.topic)?;
         let partitions = i32::try_from(image.partitions.len()).unwrap_or(i32::MAX);
         let id = image.id;
-        let partition = self
-            .replicas
+        let partition = replicas
             .topics
             .get_mut(&id)?
             .partition_mut(focus.partition.0)?;
         let (edition, log) = Edition::of(partition)?;
         let (log_start, log_end) = (log.log_start(), log.log_end());
-        if let Some(shown) = &self.shown.record.shown
+        if let Some(shown) = &self.record.shown
             && (&shown.focus, shown.topic, shown.log_start) == (focus, id, log_start)
             && shown.edition == edition
             && match shown.again {
@@ -74,9 +75,9 @@ impl Broker {
         {
             return Some(Arc::clone(&shown.answer));
         }
-        let (answer, again) = look(now, log, &mut *self.node.disk, focus, partitions);
+        let (answer, again) = look(now, log, &mut *node.disk, focus, partitions);
         let answer = Arc::new(answer);
-        self.shown.record.shown = Some(Looked {
+        self.record.shown = Some(Looked {
             focus: focus.clone(),
             topic: id,
             edition,

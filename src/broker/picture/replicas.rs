@@ -1,5 +1,6 @@
 //! What a broker shows of its replicas, and, where it leads, of its followers.
 
+use crate::replicas::partition::{Partition, Role};
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
 use klar_inspect::{
     EPOCHS_SHOWN, OPEN_TRANSACTIONS, OpenTransaction, PartitionSnapshot, ReplicaSnapshot,
@@ -8,8 +9,6 @@ use klar_inspect::{
 use klar_replica::{FollowerFacts, Leader};
 use klar_state::metadata::{LeaderRecovery, PartitionImage};
 use klar_storage::{Log, SegmentState};
-
-use crate::replicas::partition::{Partition, Role};
 
 /// A partition as this broker, `me`, knows it.
 pub(super) fn show_partition(

@@ -5,15 +5,15 @@
 
 use std::sync::Arc;
 
+use super::record::locate;
+use super::{Edition, Shown};
+use crate::node::Node;
+use crate::replicas::Replicas;
 use klar_base::ids::{Offset, Time};
 use klar_inspect::{BatchDetail, SEGMENT_BATCHES, SegmentDetail, SegmentFocus};
 use klar_state::contents::batch_detail;
 use klar_storage::{Disk, Log};
 use klar_wire::records::{BatchView, Codec, batches};
-
-use super::Edition;
-use super::record::locate;
-use crate::Broker;
 
 /// Log bytes read for one detail.
 const BUDGET_BYTES: usize = 8 * 1024 * 1024;
@@ -44,34 +44,37 @@ struct Looked {
     detail: Arc<SegmentDetail>,
 }
 
-impl Broker {
-    pub(super) fn show_segment(
+impl Shown {
+    pub(crate) fn show_segment(
         &mut self,
+        node: &mut Node,
+        replicas: &mut Replicas,
+        changed: &mut u64,
         now: Time,
         focus: Option<&SegmentFocus>,
     ) -> Option<Arc<SegmentDetail>> {
         let Some(focus) = focus else {
-            self.shown.segment.shown = None;
+            self.segment.shown = None;
             return None;
         };
-        let id = self.node.image.topic_named(&focus.topic)?.id;
-        let topic = self.replicas.topics.get_mut(&id)?;
+        let id = node.image.topic_named(&focus.topic)?.id;
+        let topic = replicas.topics.get_mut(&id)?;
         let index = usize::try_from(focus.partition.0).ok()?;
         let (edition, log) = Edition::of(topic.partitions.get_mut(index)?)?;
         let (log_start, log_end) = (log.log_start(), log.log_end());
-        if let Some(looked) = &self.shown.segment.shown
+        if let Some(looked) = &self.segment.shown
             && looked.focus == *focus
             && looked.edition == edition
         {
             let same = looked.log_start == log_start && looked.log_end == log_end;
             if same || now < looked.at.plus_ms(LOOK_AGAIN_MS) {
                 // Not yet, but soon: keeps pictures coming until it is up to date.
-                self.changed += u64::from(!same);
+                *changed += u64::from(!same);
                 return Some(Arc::clone(&looked.detail));
             }
         }
-        let detail = Arc::new(look(log, &mut *self.node.disk, focus)?);
-        self.shown.segment.shown = Some(Looked {
+        let detail = Arc::new(look(log, &mut *node.disk, focus)?);
+        self.segment.shown = Some(Looked {
             focus: focus.clone(),
             edition,
             log_start,

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::Shown;
+use crate::coordinators::transactions::Transactions;
+use crate::node::Node;
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
 use klar_inspect::{
     TRANSACTION_PARTITIONS, TRANSACTIONS_SHOWN, TransactionSnapshot, TransactionState,
 };
 use klar_state::txn::{self, Known};
-
-use crate::Broker;
 
 /// A transaction, with the partition of `__transaction_state` it belongs to.
 pub type ShownTransaction = (PartitionIndex, Arc<TransactionSnapshot>);
@@ -20,15 +21,20 @@ pub(super) struct TransactionCache {
     shown: BTreeMap<String, (u64, Arc<TransactionSnapshot>)>,
 }
 
-impl Broker {
+impl Shown {
     /// The transactional ids this broker coordinates, by name: at most [`TRANSACTIONS_SHOWN`], those first whose transaction
     /// is under way, then those that changed last.
-    pub(super) fn show_transactions(&mut self) -> Arc<Vec<ShownTransaction>> {
-        if let Some(shown) = &self.shown.transactions {
+    pub(crate) fn show_transactions(
+        &mut self,
+        node: &Node,
+        transactions: &mut Transactions,
+    ) -> Arc<Vec<ShownTransaction>> {
+        let changed = std::mem::take(&mut transactions.unshown);
+        if let Some(shown) = self.transactions.as_ref().filter(|_| !changed) {
             return Arc::clone(shown);
         }
         let mut known: Vec<(i32, &String, &Known)> = Vec::new();
-        for (index, shard) in self.transactions.shards() {
+        for (index, shard) in transactions.shards() {
             known.extend(shard.ids().iter().map(|(id, known)| (index, id, known)));
         }
         if known.len() > TRANSACTIONS_SHOWN {
@@ -39,21 +45,21 @@ impl Broker {
             known.select_nth_unstable_by_key(TRANSACTIONS_SHOWN, rank);
             known.truncate(TRANSACTIONS_SHOWN);
         }
-        let mut before = std::mem::take(&mut self.shown.transaction_cache.shown);
+        let mut before = std::mem::take(&mut self.transaction_cache.shown);
         let (mut cache, mut shown) = (BTreeMap::new(), Vec::with_capacity(known.len()));
         for (index, id, known) in known {
             let same = before.remove(id).filter(|(at, _)| *at == known.changed);
             let snapshot = match same {
                 Some((_, snapshot)) => snapshot,
-                None => Arc::new(show(self.node.config.id, id, known)),
+                None => Arc::new(show(node.config.id, id, known)),
             };
             shown.push((PartitionIndex(index), Arc::clone(&snapshot)));
             cache.insert(id.clone(), (known.changed, snapshot));
         }
         shown.sort_by(|(_, a), (_, b)| a.id.cmp(&b.id));
-        self.shown.transaction_cache.shown = cache;
+        self.transaction_cache.shown = cache;
         let shown = Arc::new(shown);
-        self.shown.transactions = Some(Arc::clone(&shown));
+        self.transactions = Some(Arc::clone(&shown));
         shown
     }
 }

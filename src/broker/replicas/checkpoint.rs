@@ -3,13 +3,12 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use klar_base::ids::Offset;
-use klar_base::plants::{Plant, planted};
-use klar_storage::{Log, LogState, all_synced};
-
 use super::Replicas;
 use super::partition::{Role, log_key};
 use crate::node::Node;
+use klar_base::ids::Offset;
+use klar_base::plants::{Plant, planted};
+use klar_storage::{Log, LogState, all_synced};
 
 impl Replicas {
     /// How far each log is synced, by its name in checkpoints.
@@ -18,7 +17,7 @@ impl Replicas {
         let mut points: BTreeMap<String, Offset> = unopened
             .map(|(name, point)| (name.clone(), point))
             .collect();
-        let deletions = self.deletions.values();
+        let deletions = self.deletions.by_dir.values();
         points.extend(deletions.map(|d| (d.log.clone(), d.recovery_point)));
         for (id, topic) in &self.topics {
             for (index, partition) in topic.partitions.iter().enumerate() {

@@ -6,18 +6,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klar_base::ids::{Offset, PartitionIndex, Time};
-use klar_base::plants::{Plant, planted};
-use klar_inspect::{CleaningRun, CleaningSnapshot, Durability, EventKind};
-use klar_storage::{Cleaning, CleaningRules, Log};
 use rand::Rng as _;
 
 use super::Replicas;
-use super::partition::{Partition, PartitionKey};
+use super::partition::{Partition, Topic};
 use super::roles::partition_of;
-use crate::Broker;
 use crate::effect::Effect;
 use crate::node::Node;
+use crate::partition_key::PartitionKey;
+use klar_base::ids::{Offset, PartitionIndex, Time, TopicId};
+use klar_base::plants::{Plant, planted};
+use klar_inspect::{CleaningRun, CleaningSnapshot, Durability, EventKind};
+use klar_storage::{Cleaning, CleaningRules, Log};
 
 /// Milliseconds before a log that could not be compacted is tried again.
 const REST_MS: i64 = 60_000;
@@ -39,7 +39,7 @@ pub(crate) struct Cleaner {
     /// Logs that could not be compacted, until they are tried again.
     resting: BTreeMap<PartitionKey, Time>,
     /// The broker is about to stop: no run goes on.
-    closing: bool,
+    pub closing: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -108,6 +108,50 @@ impl Cleaner {
             node.effects.push(Effect::Compacted { token, saved_bytes });
         }
     }
+
+    /// Cuts the cleaner's pause short if metadata has lowered `log.cleaner.backoff.ms`.
+    pub fn apply_cleaner_backoff(&mut self, node: &Node, now: Time) {
+        let latest = now.plus_ms(node.number("log.cleaner.backoff.ms").max(1));
+        self.due = self.due.min(latest);
+    }
+
+    /// Begins no run any more and ends the one under way when it comes back.
+    pub(crate) fn end_cleaning(&mut self) {
+        self.closing = true;
+    }
+
+    /// The log with the largest dirty part of those that are dirty enough.
+    fn dirtiest(
+        &self,
+        topics: &BTreeMap<TopicId, Topic>,
+        node: &Node,
+        now: Time,
+    ) -> Option<PartitionKey> {
+        if !cleans(node) {
+            return None;
+        }
+        let mut dirtiest: Option<(PartitionKey, f64)> = None;
+        for (id, topic) in topics.iter().filter(|(_, t)| t.settings.compact) {
+            for (index, partition) in (0..).zip(&topic.partitions) {
+                let key = (*id, index);
+                let Some(log) = &partition.log else {
+                    continue;
+                };
+                let settled = partition.settled(log, syncs(node));
+                let Some(cleanable) = log.cleanable(now, settled) else {
+                    continue;
+                };
+                let ratio = cleanable.dirty_ratio();
+                let enough = ratio > topic.settings.min_cleanable_dirty_ratio
+                    || cleanable.overdue && cleanable.dirty_bytes > 0;
+                let dirtier = dirtiest.is_none_or(|(_, most)| ratio > most);
+                if enough && dirtier && !self.resting.contains_key(&key) {
+                    dirtiest = Some((key, ratio));
+                }
+            }
+        }
+        dirtiest.map(|(key, _)| key)
+    }
 }
 
 impl Partition {
@@ -158,7 +202,7 @@ impl Replicas {
             return;
         }
         self.cleaner.resting.retain(|_, until| *until > now);
-        while let Some(key) = self.dirtiest(node, now) {
+        while let Some(key) = self.cleaner.dirtiest(&self.topics, node, now) {
             if self.begin_cleaning(node, now, key, false) {
                 return;
             }
@@ -168,12 +212,6 @@ impl Replicas {
         let backoff_ms = node.number("log.cleaner.backoff.ms");
         self.cleaner.due = now.plus_ms(backoff_ms.max(1));
         self.sync_unsettled(now);
-    }
-
-    /// Cuts the cleaner's pause short if metadata has lowered `log.cleaner.backoff.ms`.
-    pub fn apply_cleaner_backoff(&mut self, node: &Node, now: Time) {
-        let latest = now.plus_ms(node.number("log.cleaner.backoff.ms").max(1));
-        self.cleaner.due = self.cleaner.due.min(latest);
     }
 
     /// Has compacted logs synced that a crash has left unsynced: nobody else does before the next record comes, and what is
@@ -200,34 +238,6 @@ impl Replicas {
         };
         let found = self.cleaner.asked.iter().find(ready);
         found.map(|(key, _)| *key)
-    }
-
-    /// The log with the largest dirty part of those that are dirty enough.
-    fn dirtiest(&self, node: &Node, now: Time) -> Option<PartitionKey> {
-        if !cleans(node) {
-            return None;
-        }
-        let mut dirtiest: Option<(PartitionKey, f64)> = None;
-        for (id, topic) in self.topics.iter().filter(|(_, t)| t.settings.compact) {
-            for (index, partition) in (0..).zip(&topic.partitions) {
-                let key = (*id, index);
-                let Some(log) = &partition.log else {
-                    continue;
-                };
-                let settled = partition.settled(log, syncs(node));
-                let Some(cleanable) = log.cleanable(now, settled) else {
-                    continue;
-                };
-                let ratio = cleanable.dirty_ratio();
-                let enough = ratio > topic.settings.min_cleanable_dirty_ratio
-                    || cleanable.overdue && cleanable.dirty_bytes > 0;
-                let dirtier = dirtiest.is_none_or(|(_, most)| ratio > most);
-                if enough && dirtier && !self.cleaner.resting.contains_key(&key) {
-                    dirtiest = Some((key, ratio));
-                }
-            }
-        }
-        dirtiest.map(|(key, _)| key)
     }
 
     /// Hands a run over a log to the driver; false if there is nothing to do.
@@ -279,7 +289,7 @@ impl Replicas {
     }
 
     /// Takes in what a run has ready. It goes on, or it is over.
-    fn on_cleaned(&mut self, node: &mut Node, now: Time, mut cleaning: Box<Cleaning>) {
+    pub(crate) fn on_cleaned(&mut self, node: &mut Node, now: Time, mut cleaning: Box<Cleaning>) {
         let running = self.cleaner.running.filter(|r| r.run == cleaning.run());
         let Some(running) = running else {
             return cleaning.discard(&mut *node.disk);
@@ -381,7 +391,7 @@ impl Replicas {
 
     /// Has compacted logs sealed and cleaned at once, of one topic or of all. Returns what [`Effect::Compacted`] will
     /// name, or why nothing is compacted.
-    fn compact_now(
+    pub(crate) fn compact_now(
         &mut self,
         node: &mut Node,
         now: Time,
@@ -430,37 +440,6 @@ impl Replicas {
             saved_bytes: 0,
         });
         Ok(token)
-    }
-
-    /// Begins no run any more and ends the one under way when it comes back.
-    pub(crate) fn end_cleaning(&mut self) {
-        self.cleaner.closing = true;
-    }
-}
-
-impl Broker {
-    /// A run has come as far as it was to, or is over. Call it once per [`Effect::Clean`].
-    pub fn on_cleaned(&mut self, now: Time, cleaning: Box<Cleaning>) {
-        self.replicas.on_cleaned(&mut self.node, now, cleaning);
-        self.changed += 1;
-        self.after_verb(now);
-    }
-
-    /// Whether a run that waited may begin: not while the broker stops.
-    pub fn may_clean(&self) -> bool {
-        !self.replicas.cleaner.closing
-    }
-
-    /// Compacts one topic or all compacted ones at once, whatever their dirty ratio. The active segment is sealed for it.
-    /// [`Effect::Compacted`] says when it is done.
-    ///
-    /// # Errors
-    /// There is nothing to compact, or the cleaner is switched off.
-    pub fn compact_now(&mut self, now: Time, topic: Option<&str>) -> Result<u64, String> {
-        let begun = self.replicas.compact_now(&mut self.node, now, topic);
-        self.changed += 1;
-        self.after_verb(now);
-        begun
     }
 }
 

@@ -3,16 +3,15 @@
 //! A power loss undoes whatever the metadata log has not synced. A topic that comes back like that needs its records, so a
 //! lone broker keeps the directory until then. In a cluster nothing is applied before it is synced.
 
-use std::path::Path;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 
+use super::partition::{Partition, log_key};
+use crate::node::Node;
+use crate::partition_key::PartitionKey;
 use klar_base::ids::{Offset, PartitionIndex, TopicId};
 use klar_inspect::EventKind;
 use klar_storage::{StorageError, delete_replica};
-
-use super::Replicas;
-use super::partition::{Partition, PartitionKey, log_key};
-use crate::Broker;
-use crate::node::Node;
 
 /// A deleted partition whose directory is still there.
 #[derive(Debug)]
@@ -26,7 +25,13 @@ pub(crate) struct Deletion {
     decided: Offset,
 }
 
-impl Replicas {
+/// The directories of deleted partitions that wait for the metadata log to be synced.
+#[derive(Debug, Default)]
+pub(crate) struct PendingDeletions {
+    pub(super) by_dir: BTreeMap<PathBuf, Deletion>,
+}
+
+impl PendingDeletions {
     /// Deletes the directory of a partition whose topic was just deleted. A power loss may take back what the metadata
     /// log has not synced: then the deletion ends at `unsynced` there, and the directory waits for the sync.
     pub(super) fn delete_partition(
@@ -49,24 +54,24 @@ impl Replicas {
         match unsynced {
             Some(_) => {
                 // If another one waits there, the files are its own: this partition could not be opened.
-                self.deletions.entry(dir).or_insert(deletion);
+                self.by_dir.entry(dir).or_insert(deletion);
             }
             None => delete(node, &dir, &deletion),
         }
     }
 
     /// Whether a deleted partition whose deletion is not synced yet has the directory of this one.
-    fn awaits_dir(&self, node: &Node, key: PartitionKey) -> bool {
-        if self.deletions.is_empty() {
+    pub(crate) fn awaits_dir(&self, node: &Node, key: PartitionKey) -> bool {
+        if self.by_dir.is_empty() {
             return false;
         }
         let dir = node.partition_dir(key.0, PartitionIndex(key.1));
-        dir.is_some_and(|dir| self.deletions.contains_key(&dir))
+        dir.is_some_and(|dir| self.by_dir.contains_key(&dir))
     }
 
     /// Refuses to open a log where the files of a deleted partition wait for a sync.
     pub(super) fn check_free(&self, dir: &Path) -> Result<(), StorageError> {
-        if !self.deletions.contains_key(dir) {
+        if !self.by_dir.contains_key(dir) {
             return Ok(());
         }
         let why = "a deleted partition is there, and the metadata log could not be synced";
@@ -76,25 +81,14 @@ impl Replicas {
             source: std::io::Error::other(why),
         })
     }
-}
 
-impl Broker {
     /// Deletes what waited for the metadata log to be synced this far.
-    pub(crate) fn delete_what_is_synced(&mut self) {
-        let synced = self.control.metadata_log.log().recovery_point();
-        let deletions = std::mem::take(&mut self.replicas.deletions).into_iter();
+    pub(crate) fn delete_what_is_synced(&mut self, node: &mut Node, synced: Offset) {
+        let deletions = std::mem::take(&mut self.by_dir).into_iter();
         let (due, later) = deletions.partition(|(_, deletion)| deletion.decided <= synced);
-        self.replicas.deletions = later;
+        self.by_dir = later;
         for (dir, deletion) in &due {
-            delete(&mut self.node, dir, deletion);
-        }
-    }
-
-    /// Makes room for a new partition where a deleted one of the same name waits for its sync.
-    pub(crate) fn free_dir(&mut self, key: PartitionKey) {
-        let log = self.control.metadata_log.log_mut();
-        if self.replicas.awaits_dir(&self.node, key) && log.sync_now(&mut *self.node.disk).is_ok() {
-            self.delete_what_is_synced();
+            delete(node, dir, deletion);
         }
     }
 }

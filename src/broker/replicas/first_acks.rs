@@ -4,14 +4,14 @@
 //! While it watches none, a produce of any size costs one lookup in an empty map. No decision, write or answer depends on
 //! this.
 
+use super::Replicas;
+use super::partition::Role;
+use crate::node::Node;
+use crate::partition_key::PartitionKey;
 use klar_base::ids::{BrokerId, LeaderEpoch, PartitionIndex};
 use klar_inspect::EventKind;
 use klar_state::metadata::PartitionImage;
 use klar_wire::messages::produce::ProduceResponse;
-
-use super::Replicas;
-use super::partition::{PartitionKey, Role};
-use crate::node::Node;
 
 /// Partitions awaited at most; one more replaces the first.
 const AWAITED: usize = 256;

@@ -9,19 +9,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klar_base::ids::{ConnectionId, Offset, Time};
-use klar_base::plants::{Plant, planted};
-use klar_inspect::{Durability, EventKind};
-use klar_state::metadata::Record;
-use klar_storage::SyncTicket;
-
 use super::Replicas;
-use super::partition::{METADATA_LOG, PartitionKey, Role};
+use super::partition::{METADATA_LOG, Role};
 use super::roles::partition_of;
-use crate::Broker;
 use crate::effect::Effect;
 use crate::node::Node;
-use crate::parked::Waiting;
+use crate::partition_key::PartitionKey;
+use klar_base::ids::{ConnectionId, Offset, Time};
+use klar_inspect::{Durability, EventKind};
+use klar_state::metadata::Record;
+use klar_storage::{Log, SyncTicket};
 
 /// Milliseconds between two syncs with durability `os`.
 const SYNC_INTERVAL_MS: i64 = 1_000;
@@ -41,15 +38,15 @@ pub(crate) struct Flushes {
     checkpoint: Option<u64>,
     last_token: u64,
     /// The broker is about to stop: no sync begins any more.
-    closing: bool,
+    pub closing: bool,
 }
 
 #[derive(Debug)]
-struct UnderWay {
-    tickets: Vec<(PartitionKey, SyncTicket)>,
-    waiting: Vec<ConnectionId>,
+pub(crate) struct UnderWay {
+    pub tickets: Vec<(PartitionKey, SyncTicket)>,
+    pub waiting: Vec<ConnectionId>,
     /// A log somebody waits for takes no more syncs: whether its bytes are safe will not be known.
-    refused: bool,
+    pub refused: bool,
 }
 
 /// Partitions whose metadata is in force and not synced yet, with the offset of that metadata.
@@ -184,11 +181,46 @@ impl Flushes {
     }
 
     /// A sync is over: whatever became dirty meanwhile has its turn.
-    fn plan_next(&mut self, now: Time) {
+    pub(crate) fn plan_next(&mut self, now: Time) {
         if self.durability == Durability::Os && !self.dirty.is_empty() {
             let next = next_sync(now);
             self.due = Some(self.due.map_or(next, |due| due.min(next)));
         }
+    }
+
+    /// Syncs what is new in the metadata log, beside any other sync, because the quorum waits for it.
+    pub fn begin_metadata_sync(&mut self, node: &mut Node, metadata_log: &mut Log) {
+        if self.durability == Durability::Memory || self.closing {
+            return;
+        }
+        let Some(ticket) = metadata_log.begin_sync() else {
+            return;
+        };
+        let token = self.next_token();
+        let files = ticket.files.clone();
+        let under_way = UnderWay {
+            tickets: vec![(METADATA_LOG, ticket)],
+            waiting: Vec::new(),
+            refused: false,
+        };
+        self.under_way.insert(token, under_way);
+        node.effects.push(Effect::Flush { token, files });
+    }
+
+    pub fn is_syncing(&self) -> bool {
+        !self.under_way.is_empty()
+    }
+
+    /// Forgets the checkpoint's sync if it has this token, and returns whether it did.
+    pub fn take_checkpoint(&mut self, token: u64) -> bool {
+        self.checkpoint
+            .take_if(|pending| *pending == token)
+            .is_some()
+    }
+
+    /// Takes out the sync of logs that has this token.
+    pub fn take_finished(&mut self, token: u64) -> Option<UnderWay> {
+        self.under_way.remove(&token)
     }
 }
 
@@ -200,7 +232,7 @@ impl UnderWay {
 
 impl Replicas {
     /// Begins a sync if it is time; its token if there is nothing to sync, so that it is over at once.
-    fn begin_syncs(&mut self, node: &mut Node, now: Time) -> Option<u64> {
+    pub(crate) fn begin_syncs(&mut self, node: &mut Node, now: Time) -> Option<u64> {
         if !self.flushes.begins(now) {
             return None;
         }
@@ -238,7 +270,7 @@ impl Replicas {
     }
 
     /// The sync of a partition's log is over.
-    fn on_synced(
+    pub(crate) fn on_synced(
         &mut self,
         node: &mut Node,
         now: Time,
@@ -303,108 +335,15 @@ impl Replicas {
     }
 }
 
-impl Broker {
-    /// Begins no more syncs and runs of the cleaner, so that those under way end before [`Broker::stop_clean`]: a log with
-    /// an unanswered sync does not count as closed.
-    pub fn end_syncs(&mut self) {
-        self.replicas.end_cleaning();
-        self.replicas.flushes.closing = true;
-    }
-
-    /// Whether an answer to a sync of logs is still to come.
-    pub fn is_syncing(&self) -> bool {
-        !self.replicas.flushes.under_way.is_empty()
-    }
-
-    /// Begins a sync if it is time. Call at the end of every verb.
-    pub(crate) fn begin_due_syncs(&mut self, now: Time) {
-        if let Some(token) = self.replicas.begin_syncs(&mut self.node, now) {
-            // What somebody waits for is safe already, or never will be.
-            self.finish_sync(now, token, &Ok(()));
-        }
-    }
-
-    /// Syncs what is new in the metadata log, beside any other sync, because the quorum waits for it.
-    pub(crate) fn begin_metadata_sync(&mut self) {
-        let flushes = &mut self.replicas.flushes;
-        if flushes.durability == Durability::Memory || flushes.closing {
-            return;
-        }
-        let Some(ticket) = self.control.metadata_log.log_mut().begin_sync() else {
-            return;
-        };
-        let token = flushes.next_token();
-        let files = ticket.files.clone();
-        let under_way = UnderWay {
-            tickets: vec![(METADATA_LOG, ticket)],
-            waiting: Vec::new(),
-            refused: false,
-        };
-        flushes.under_way.insert(token, under_way);
-        self.node.effects.push(Effect::Flush { token, files });
-    }
-
-    /// A sync the driver was asked for is over. Call it once per [`Effect::Flush`].
-    pub fn on_flushed(&mut self, now: Time, token: u64, result: Result<(), String>) {
-        let result = result.or_else(|cause| {
-            if planted(Plant::TrustsFailedSync) {
-                Ok(())
-            } else {
-                Err(cause)
-            }
-        });
-        self.finish_sync(now, token, &result);
-        self.after_verb(now);
-    }
-
-    fn finish_sync(&mut self, now: Time, token: u64, result: &Result<(), String>) {
-        self.on_snapshot_synced(now, token, result);
-        if self.replicas.flushes.checkpoint == Some(token) {
-            self.replicas.flushes.checkpoint = None;
-            self.place_checkpoint(result);
-        }
-        let Some(done) = self.replicas.flushes.under_way.remove(&token) else {
-            return;
-        };
-        for (key, ticket) in &done.tickets {
-            if *key == METADATA_LOG {
-                let log = self.control.metadata_log.log_mut();
-                log.on_synced(ticket, result.clone());
-                self.take_metadata_notes(now);
-                self.on_metadata_synced(now, result);
-            } else {
-                let node = &mut self.node;
-                self.replicas.on_synced(node, now, *key, ticket, result);
-            }
-        }
-        self.replicas.flushes.plan_next(now);
-        for connection in done.waiting {
-            self.answer_synced(connection, result.is_ok() && !done.refused);
-        }
-    }
-
-    fn place_checkpoint(&mut self, synced: &Result<(), String>) {
-        let node = &mut self.node;
-        let placed = synced.clone().and_then(|()| {
-            let placed = node.dir.finish_recovery_points(&mut *node.disk);
-            placed.map_err(|error| error.to_string())
-        });
-        if let Err(cause) = placed {
-            let path = node.config.data_dir.display().to_string();
-            let cause = format!("a checkpoint could not be kept: {cause}");
-            node.note(EventKind::StorageFailed { path, cause });
-        }
-    }
-
-    fn answer_synced(&mut self, connection: ConnectionId, synced: bool) {
-        match self.parked.take(connection) {
-            Some(Waiting::Produce(wait)) => self.answer_produce(connection, *wait, synced),
-            Some(other) => {
-                // The connection was closed and its id is never reused, so this cannot be.
-                unreachable!("this does not wait for a sync: {other:?}");
-            }
-            None => {}
-        }
+pub(crate) fn place_checkpoint(node: &mut Node, synced: &Result<(), String>) {
+    let placed = synced.clone().and_then(|()| {
+        let placed = node.dir.finish_recovery_points(&mut *node.disk);
+        placed.map_err(|error| error.to_string())
+    });
+    if let Err(cause) = placed {
+        let path = node.config.data_dir.display().to_string();
+        let cause = format!("a checkpoint could not be kept: {cause}");
+        node.note(EventKind::StorageFailed { path, cause });
     }
 }
 

@@ -7,20 +7,19 @@
 //! operating system may show dropped pages as written. If no other replica is in sync, the controller changes nothing: the
 //! replica keeps leading, answers CORRUPT_MESSAGE for damaged offsets and serves the rest.
 
-use klar_base::ids::{BrokerId, LeaderEpoch, PartitionIndex, Time, TopicId};
+use super::Replicas;
+use super::partition::{Role, log_key};
+use super::roles::partition_of;
+use crate::node::Node;
+use crate::partition_key::PartitionKey;
+use crate::peers::Purpose;
+use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, Time, TopicId};
 use klar_base::plants::{Plant, planted};
 use klar_inspect::EventKind;
 use klar_storage::{Log, Opening, Unsound, set_damaged_aside};
 use klar_wire::messages::assign_replicas_to_dirs::{
     AssignReplicasToDirsRequest, DirectoryData, PartitionData, TopicData,
 };
-
-use super::Replicas;
-use super::partition::{PartitionKey, Role, log_key};
-use super::roles::partition_of;
-use crate::Broker;
-use crate::node::Node;
-use crate::peers::Purpose;
 
 /// The id that stands for a log directory that is lost, by Kafka's convention.
 pub(crate) const LOST_DIRECTORY: TopicId =
@@ -50,7 +49,39 @@ pub(crate) struct Lost {
     wait_ms: i64,
 }
 
+/// Reports lost replicas to a controller on another broker.
+pub(crate) fn send_assign_replicas(
+    node: &mut Node,
+    now: Time,
+    controller: BrokerId,
+    epoch: BrokerEpoch,
+    keys: Vec<PartitionKey>,
+) {
+    let request = AssignReplicasToDirsRequest {
+        broker_id: node.config.id.0,
+        broker_epoch: epoch.0,
+        directories: vec![DirectoryData {
+            id: LOST_DIRECTORY,
+            topics: by_topic(&keys),
+        }],
+    };
+    node.ask(now, controller, VERSION, Purpose::Lost(keys), |writer| {
+        request.encode(writer, VERSION)
+    });
+}
+
 impl Replicas {
+    /// The lost replicas that are due to be reported to the controller. They count as reported from now on.
+    pub(crate) fn take_due_lost(&mut self, now: Time) -> Vec<PartitionKey> {
+        let due = self.lost.iter_mut();
+        let due = due.filter(|(_, lost)| lost.wants_out() && lost.due <= now);
+        let keys = due.take(MOST_AT_ONCE).map(|(key, lost)| {
+            lost.asked = true;
+            *key
+        });
+        keys.collect()
+    }
+
     /// A log turned out not to be sound, or might.
     pub(crate) fn suspect(&mut self, now: Time, key: PartitionKey) {
         let partition = partition_of(&mut self.topics, key);
@@ -185,48 +216,6 @@ impl Replicas {
         node.epoch?;
         let lost = self.lost.values().filter(|lost| lost.wants_out());
         lost.map(|lost| lost.due).min()
-    }
-}
-
-impl Broker {
-    /// Reports lost replicas to the controller. The lane must be free.
-    pub(crate) fn send_lost_replicas(&mut self, now: Time, controller: BrokerId) {
-        let Some(epoch) = self.node.epoch else {
-            return;
-        };
-        let due = self.replicas.lost.iter_mut();
-        let due = due.filter(|(_, lost)| lost.wants_out() && lost.due <= now);
-        let keys: Vec<PartitionKey> = due
-            .take(MOST_AT_ONCE)
-            .map(|(key, lost)| {
-                lost.asked = true;
-                *key
-            })
-            .collect();
-        if keys.is_empty() {
-            return;
-        }
-        let me = self.node.config.id;
-        if controller == me {
-            for (topic, index) in keys.iter().copied() {
-                // The metadata will show the outcome. If it does not, the controller is asked again.
-                let _ = self.decide_lost(now, me, (topic, PartitionIndex(index)));
-                self.committed = false;
-            }
-            return self.replicas.on_lost_told(now, &keys);
-        }
-        let request = AssignReplicasToDirsRequest {
-            broker_id: me.0,
-            broker_epoch: epoch.0,
-            directories: vec![DirectoryData {
-                id: LOST_DIRECTORY,
-                topics: by_topic(&keys),
-            }],
-        };
-        self.node
-            .ask(now, controller, VERSION, Purpose::Lost(keys), |writer| {
-                request.encode(writer, VERSION)
-            });
     }
 }
 

@@ -11,23 +11,25 @@ mod checkpoint;
 mod cleaning;
 mod deletions;
 mod first_acks;
-mod flush;
-pub(super) mod lost;
+pub(crate) mod flush;
+pub(crate) mod lost;
 mod notes;
-pub(super) mod partition;
-mod proposals;
+pub(crate) mod partition;
+pub(crate) mod proposals;
 mod replicated;
-pub(super) mod roles;
+pub(crate) mod roles;
 mod strays;
 mod topics;
-pub(super) mod upkeep;
+pub(crate) mod upkeep;
+mod waiters;
 mod wakeups;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 
+use crate::node::Node;
+use crate::partition_key::PartitionKey;
 use cleaning::Cleaner;
-use deletions::Deletion;
+use deletions::PendingDeletions;
 use first_acks::Awaited;
 use flush::Flushes;
 use klar_base::ids::{BrokerId, ConnectionId, Time, TopicId};
@@ -35,14 +37,13 @@ use klar_replica::{Attempt, FetchLimits, Fetcher, Leaving, Proposal};
 use klar_state::metadata::Image;
 use klar_storage::{LastRun, Log, TailBudget};
 use lost::Lost;
-pub(super) use notes::event_of;
-use partition::{Partition, PartitionKey, Topic};
+use partition::{Partition, Topic};
 use roles::partition_of;
 use topics::Tally;
 use upkeep::{FIRST_RETENTION_MS, Round};
 use wakeups::Wakeups;
 
-use super::node::Node;
+pub(super) use notes::event_of;
 
 /// The partitions of this broker, and what it keeps to look after them.
 pub(super) struct Replicas {
@@ -58,7 +59,7 @@ pub(super) struct Replicas {
     /// Directories that no topic owns were looked for.
     swept: bool,
     /// Directories that are deleted once the deletion of their topics is synced.
-    deletions: BTreeMap<PathBuf, Deletion>,
+    pub deletions: PendingDeletions,
     /// The memory that the newest records of all logs share.
     tail_budget: TailBudget,
     /// Leaders and followers to look at before the verb is over.
@@ -68,9 +69,9 @@ pub(super) struct Replicas {
     /// What `replica.fetch.*` said at the start.
     fetch_limits: FetchLimits,
     /// Proposals of in-sync replicas that are not sent yet.
-    proposals: Vec<(PartitionKey, Proposal)>,
+    pub proposals: Vec<(PartitionKey, Proposal)>,
     /// Proposals this broker decided on itself, as the controller, and that are not applied yet.
-    local_alters: Vec<(PartitionKey, Attempt)>,
+    pub local_alters: Vec<(PartitionKey, Attempt)>,
     /// Why this leader wants followers out of the in-sync replicas.
     leaving: BTreeMap<(PartitionKey, BrokerId), Leaving>,
     /// Replicas that are not to be relied on.
@@ -83,7 +84,7 @@ pub(super) struct Replicas {
     tending: Round,
     /// Retention deletes.
     retention: Round,
-    cleaner: Cleaner,
+    pub cleaner: Cleaner,
 }
 
 /// What a verb changed here that others wait for.
@@ -144,7 +145,7 @@ impl Replicas {
             opened: Tally::default(),
             last_run,
             swept: false,
-            deletions: BTreeMap::new(),
+            deletions: PendingDeletions::default(),
             tail_budget,
             touched: BTreeSet::new(),
             wakeups: Wakeups::default(),

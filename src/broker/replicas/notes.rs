@@ -1,13 +1,12 @@
 //! Turns a log's findings into events.
 
+use super::Replicas;
+use super::roles::partition_of;
+use crate::node::Node;
+use crate::partition_key::PartitionKey;
 use klar_base::ids::{Offset, Time};
 use klar_inspect::EventKind;
 use klar_storage::{Log, Note};
-
-use super::Replicas;
-use super::partition::PartitionKey;
-use super::roles::partition_of;
-use crate::node::Node;
 
 impl Replicas {
     /// Turns what a log noticed into events.

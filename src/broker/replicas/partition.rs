@@ -7,6 +7,8 @@ use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use super::cleaning::Cleaned;
+use crate::partition_key::PartitionKey;
 use klar_base::ids::{ConnectionId, LeaderEpoch, Offset, TopicId};
 use klar_base::plants::{Plant, planted};
 use klar_inspect::TopicSnapshot;
@@ -14,17 +16,12 @@ use klar_replica::{Follower, Leader};
 use klar_state::metadata::TopicSettings;
 use klar_storage::{Log, LogConfig, Opening};
 
-use super::cleaning::Cleaned;
-
-/// A partition's name within a broker.
-pub(crate) type PartitionKey = (TopicId, i32);
-
 /// The metadata log, where a partition is expected. No topic has this id.
 pub(crate) const METADATA_LOG: PartitionKey = (TopicId::ZERO, 0);
 
 /// What checkpoints call a log. With the topic's id, so that a topic made again under an old name is not
 /// held against the old one's recovery points.
-pub(crate) fn log_key(topic: &str, index: impl std::fmt::Display, id: TopicId) -> String {
+pub(super) fn log_key(topic: &str, index: impl std::fmt::Display, id: TopicId) -> String {
     format!("{topic}-{index}@{id}")
 }
 

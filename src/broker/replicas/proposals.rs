@@ -3,20 +3,18 @@
 //! All pending proposals go in one request. The controller needs no connection for its own partitions: its decisions
 //! about them come back with the committed metadata. A missing answer counts as unknown, never as refused (E7).
 
-use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, Time};
+use super::Replicas;
+use super::partition::Role;
+use super::roles::partition_of;
+use crate::node::Node;
+use crate::partition_key::PartitionKey;
+use crate::peers::Purpose;
+use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Time};
 use klar_replica::{Attempt, Leaving, Outcome, Proposal};
-use klar_state::metadata::LeaderRecovery;
-use klar_state::metadata::decide::{self, NewIsr};
 use klar_wire::messages::alter_partition::{
     AlterPartitionRequest, AlterPartitionResponse, BrokerState, PartitionData, TopicData,
 };
 use klar_wire::{ErrorCode, Reader};
-
-use super::Replicas;
-use super::partition::{PartitionKey, Role};
-use super::roles::partition_of;
-use crate::Broker;
-use crate::peers::Purpose;
 
 /// The version with broker epochs (KIP-903).
 const VERSION: i16 = 3;
@@ -43,7 +41,7 @@ impl Replicas {
         self.leaving.retain(|(of, _), _| *of != key);
     }
 
-    fn settle_proposal(
+    pub(crate) fn settle_proposal(
         &mut self,
         now: Time,
         key: PartitionKey,
@@ -104,66 +102,23 @@ impl Replicas {
     }
 }
 
-impl Broker {
-    /// Sends the proposals there are. The lane is free.
-    pub(crate) fn send_proposals(&mut self, now: Time, controller: BrokerId) {
-        let Some(epoch) = self
-            .node
-            .epoch
-            .filter(|_| !self.replicas.proposals.is_empty())
-        else {
-            return;
-        };
-        let proposals = std::mem::take(&mut self.replicas.proposals);
-        if controller == self.node.config.id {
-            for (key, proposal) in proposals {
-                self.propose_to_itself(now, key, &proposal);
-            }
-            return;
-        }
-        let request = request(self.node.config.id, epoch, &proposals);
-        let attempts = proposals.iter().map(|(key, p)| (*key, p.attempt)).collect();
-        let purpose = Purpose::Alter(attempts);
-        self.node.ask(now, controller, VERSION, purpose, |writer| {
-            request.encode(writer, VERSION)
-        });
-    }
-
-    fn propose_to_itself(&mut self, now: Time, key: PartitionKey, proposal: &Proposal) {
-        let members = proposal.isr.iter();
-        let asked = NewIsr {
-            topic: key.0,
-            index: PartitionIndex(key.1),
-            leader_epoch: proposal.leader_epoch,
-            partition_epoch: proposal.partition_epoch,
-            isr: members.map(|m| (m.broker, m.broker_epoch)).collect(),
-            recovery: LeaderRecovery::Recovered,
-        };
-        let attempt = proposal.attempt;
-        let decided =
-            decide::alter_partition(self.control.facts(&self.node), self.node.config.id, &asked);
-        let outcome = match decided {
-            Ok(altered) if altered.records.is_empty() => Outcome::Accepted {
-                isr: altered.partition.isr,
-                leader_epoch: altered.partition.leader_epoch,
-                partition_epoch: altered.partition.partition_epoch,
-            },
-            Ok(altered) => {
-                let written = self.commit(now, &altered.records, "its leader asked for it");
-                self.committed = false;
-                match written {
-                    Ok(()) => {
-                        // The metadata shows the outcome, unless another controller comes.
-                        self.replicas.local_alters.push((key, attempt));
-                        return;
-                    }
-                    Err(_) => Outcome::Unknown,
-                }
-            }
-            Err(refusal) => Outcome::Refused(crate::api::refusal_code(&refusal)),
-        };
-        self.replicas.settle_proposal(now, key, attempt, outcome);
-    }
+/// Sends proposals to a controller on another broker.
+pub(crate) fn send_alter_partition(
+    node: &mut Node,
+    now: Time,
+    controller: BrokerId,
+    epoch: BrokerEpoch,
+    proposals: &[(PartitionKey, Proposal)],
+) {
+    let request = request(node.config.id, epoch, proposals);
+    let attempts = proposals.iter().map(|(key, p)| (*key, p.attempt)).collect();
+    node.ask(
+        now,
+        controller,
+        VERSION,
+        Purpose::Alter(attempts),
+        |writer| request.encode(writer, VERSION),
+    );
 }
 
 fn request(

@@ -3,18 +3,19 @@
 //! The checkpoint is lowered before a log is cut: no checkpoint may say that anything after the cut is synced.
 
 use bytes::Bytes;
+
+use super::Replicas;
+use super::partition::{Role, log_key};
+use super::roles::partition_of;
+use crate::effect::{Effect, PeerLane};
+use crate::node::Node;
+use crate::partition_key::PartitionKey;
+use crate::peers::Told;
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
 use klar_inspect::EventKind;
 use klar_replica::{Cut, Fetched, LogFacts, Step};
 use klar_storage::{Disk, Log, StorageError};
 use klar_wire::messages::fetch::FetchResponse;
-
-use super::Replicas;
-use super::partition::{PartitionKey, Role, log_key};
-use super::roles::partition_of;
-use crate::effect::{Effect, PeerLane};
-use crate::node::Node;
-use crate::peers::Told;
 
 impl Replicas {
     /// A leader answered a follower's fetch.

@@ -6,18 +6,18 @@
 
 use std::collections::BTreeMap;
 
+use super::partition::{Partition, Role, Topic, log_key};
+use super::{Grown, Replicas};
+use crate::effect::{Effect, PeerLane};
+use crate::node::Node;
+use crate::partition_key::PartitionKey;
+use crate::peers::Purpose;
 use klar_base::ids::{BrokerEpoch, BrokerId, PartitionIndex, Time, TopicId};
 use klar_base::plants::{Plant, planted};
 use klar_inspect::{Durability, EventKind};
 use klar_replica::{Assignment, Fetcher, Follower, Leader, LeaderConfig, LogFacts, Registration};
 use klar_state::metadata::{Image, LeaderRecovery, PartitionImage};
 use klar_storage::{Log, Opening, delete_replica};
-
-use super::partition::{Partition, PartitionKey, Role, Topic, log_key};
-use super::{Grown, Replicas};
-use crate::effect::{Effect, PeerLane};
-use crate::node::Node;
-use crate::peers::Purpose;
 
 /// The version followers fetch in: by topic id, with replica state and high watermark.
 const FETCH_VERSION: i16 = 18;
@@ -73,7 +73,7 @@ impl Replicas {
     fn host(&mut self, node: &mut Node, now: Time, key: PartitionKey, image: &PartitionImage) {
         self.open_replica(node, now, key);
         self.await_first_ack(node, key, image);
-        let config = self.leader_config(node, key.0);
+        let config = leader_config(node, key.0);
         let me = node.config.id;
         let Some(partition) = partition_of(&mut self.topics, key) else {
             return;
@@ -223,18 +223,6 @@ impl Replicas {
             if Some(*id) != leader {
                 fetcher.remove((key.0, PartitionIndex(key.1)));
             }
-        }
-    }
-
-    fn leader_config(&self, node: &Node, id: TopicId) -> LeaderConfig {
-        let topic = node.image.topic(id);
-        LeaderConfig {
-            lag_time_max_ms: node.number("replica.lag.time.max.ms"),
-            min_insync: topic.map_or(1, |topic| {
-                node.settings.min_insync_replicas(&node.image, topic)
-            }),
-            waits_for_sync: node.config.durability == Durability::Batch
-                && !planted(Plant::AcksUnsynced),
         }
     }
 
@@ -444,4 +432,16 @@ fn registration_of(image: &Image, id: BrokerId) -> Option<Registration> {
         fenced: broker.fenced,
         in_controlled_shutdown: broker.in_controlled_shutdown,
     })
+}
+
+fn leader_config(node: &Node, id: TopicId) -> LeaderConfig {
+    let topic = node.image.topic(id);
+    LeaderConfig {
+        lag_time_max_ms: node.number("replica.lag.time.max.ms"),
+        min_insync: topic.map_or(1, |topic| {
+            node.settings.min_insync_replicas(&node.image, topic)
+        }),
+        waits_for_sync: node.config.durability == Durability::Batch
+            && !planted(Plant::AcksUnsynced),
+    }
 }

@@ -1,12 +1,11 @@
 //! Directories that no topic owns. Those of deleted topics are deleted; others are renamed, never deleted.
 
+use super::Replicas;
+use crate::config::OpenError;
+use crate::node::Node;
 use klar_base::ids::PartitionIndex;
 use klar_inspect::EventKind;
 use klar_storage::{delete_replica, set_aside};
-
-use super::Replicas;
-use crate::OpenError;
-use crate::node::Node;
 
 impl Replicas {
     /// Sets aside what no topic owns, once the image is complete: everything that was committed before this run is

@@ -6,6 +6,10 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use super::Replicas;
+use super::partition::{Partition, Role, Topic, log_key};
+use crate::node::Node;
+use crate::partition_key::PartitionKey;
 use klar_base::ids::{Offset, PartitionIndex, Time, TopicId};
 use klar_inspect::{Durability, EventKind};
 use klar_state::metadata::decide::is_internal;
@@ -14,10 +18,6 @@ use klar_storage::{
     Compaction, Log, LogConfig, Opening, Recovered, StorageError, TimestampType, owner_of,
     set_aside,
 };
-
-use super::Replicas;
-use super::partition::{Partition, PartitionKey, Role, Topic, log_key};
-use crate::node::Node;
 
 /// Bytes a batch of an internal topic may have, whatever max.message.bytes says: what belongs together is one batch, and
 /// coordinators limit what clients may have them write.
@@ -161,7 +161,7 @@ impl Replicas {
         config: Arc<LogConfig>,
         opening: Option<Opening>,
     ) -> Result<(Log, Recovered), StorageError> {
-        self.check_free(dir)?;
+        self.deletions.check_free(dir)?;
         let owner = owner_of(&mut *node.disk, dir)?;
         let others = owner.filter(|owner| *owner != topic);
         if opening.is_none() || others.is_some() {
@@ -208,7 +208,8 @@ impl Replicas {
             if matches!(partition.role, Role::Elsewhere) {
                 continue;
             }
-            self.delete_partition(node, id, name, index, partition, unsynced);
+            self.deletions
+                .delete_partition(node, id, name, index, partition, unsynced);
         }
         if let Some(cause) = cause {
             node.note(EventKind::TopicDeleted {

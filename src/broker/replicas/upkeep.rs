@@ -2,13 +2,12 @@
 //!
 //! A round begins when it is due and is spread over ticks, so that no tick is long however many partitions there are.
 
+use super::Replicas;
+use crate::node::Node;
+use crate::partition_key::PartitionKey;
 use klar_base::ids::{Time, TopicId};
 use klar_inspect::EventKind;
 use klar_storage::LEARN_BYTES;
-
-use super::Replicas;
-use super::partition::PartitionKey;
-use crate::node::Node;
 
 /// Milliseconds between two ticks of upkeep.
 pub(crate) const UPKEEP_INTERVAL_MS: i64 = 1_000;
@@ -147,7 +146,7 @@ impl Replicas {
     }
 
     /// Applies retention to one partition; the bytes deleted.
-    fn retain(
+    pub(crate) fn retain(
         &mut self,
         node: &mut Node,
         now: Time,

@@ -2,9 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::partition_key::PartitionKey;
 use klar_base::ids::Time;
-
-use super::partition::PartitionKey;
 
 /// When which partition wants to be looked at.
 #[derive(Debug, Default)]

@@ -3,19 +3,23 @@
 //! A connection has one request in flight, so it is parked at most once, and the number of connections limits the parked
 //! requests. Their contents do not matter here.
 
+pub(crate) mod deletion;
+pub(crate) mod fetch;
+pub(crate) mod markers;
+pub(crate) mod produce;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use klar_base::ids::{ConnectionId, Offset, Time};
 
-use super::api::delete_records::DeletionWait;
-use super::api::fetch::FetchWait;
-use super::api::produce::ProduceWait;
-use super::api::produce_transactional::JoinWait;
-use super::api::write_txn_markers::MarkersWait;
-use super::control::quorum_log::MetadataWait;
-use super::coordinators::waits::GroupWait;
-use super::dispatch::Asked;
+use crate::coordinators::waits::{Gate, Held};
+use crate::request::Asked;
+use deletion::DeletionWait;
+use fetch::FetchWait;
+use klar_base::ids::{ConnectionId, Offset, Time};
+use klar_state::quorum::FetchAsked;
+use markers::MarkersWait;
+use produce::{JoinWait, ProduceWait};
 
 /// One request that waits.
 #[derive(Debug)]
@@ -167,6 +171,24 @@ impl Parked {
         let timed = self.waiting.values().filter(|(at, _)| at.is_some());
         assert_eq!(timed.count(), self.deadlines.len());
     }
+}
+
+/// A replica's fetch of the metadata log that waits for news.
+#[derive(Debug)]
+pub(crate) struct MetadataWait {
+    pub asked: Asked,
+    pub fetch: FetchAsked,
+}
+
+/// An answer that waits for a rebalance, or for what it reveals to be committed.
+#[derive(Debug)]
+pub(crate) struct GroupWait {
+    pub asked: Asked,
+    /// `None` while the group has not answered.
+    pub answer: Option<Held>,
+    pub gates: Vec<Gate>,
+    /// How long it waits for them to open; `None` while the group has not answered.
+    pub until: Option<Time>,
 }
 
 #[cfg(test)]
