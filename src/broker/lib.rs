@@ -55,5 +55,6 @@ pub use config::{Advertised, BrokerConfig, ConnectionFacts, Listener, OpenError}
 pub use connections::CONNECTIONS_SHOWN;
 pub use event_rate::EventRate;
 pub use klar_state::metadata::{BrokerSettings, is_broker_config, without_effect};
+pub use node::STOPS_ITSELF;
 pub use picture::BrokerPicture;
 pub use state::Broker;
