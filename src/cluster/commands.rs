@@ -6,12 +6,15 @@
 use std::net::SocketAddr;
 
 use klar_base::ids::Time;
-use klar_client::{Address, LinkId, Machine};
-use klar_inspect::{BrowseQuery, Command, CommandId, Failure};
+use klar_client::{AbortRequest, Address, LinkId, Machine};
+use klar_inspect::{
+    BrowseQuery, CommandId, ConsumerPlan, EndTransaction, Failure, IsolatedPlan, OneTransaction,
+    ProduceOne, ProducerPlan, TransactionalPlan,
+};
 use tokio::sync::mpsc;
 
-use super::admin::groups::Groups;
-use super::admin::topics::Topics;
+use super::admin::groups::{GroupCommand, Groups};
+use super::admin::topics::{TopicCommand, Topics};
 use super::admin::transactions::Transactions;
 use super::browse::Browser;
 use super::concluded::Concluded;
@@ -19,6 +22,58 @@ use super::consuming::Consuming;
 use super::picture::fuse::Panels;
 use super::producing::Producing;
 use super::wires::{Client, Happened, WireEvent, Wires, links};
+
+/// A command that one of klar's own Kafka clients runs.
+pub enum ClientCommand {
+    Topic(TopicCommand),
+    Group(GroupCommand),
+    Abort(AbortRequest),
+    Producer(ProducerCommand),
+    Consumer(ConsumerCommand),
+    Browse(BrowseCommand),
+}
+
+/// The numbers are producer ids, as snapshots show them.
+pub enum ProducerCommand {
+    Produce(ProduceOne),
+    ProduceTransaction(Box<OneTransaction>),
+    Start(ProducerPlan),
+    StartTransactional(Box<TransactionalPlan>),
+    EndTransaction(u64, EndTransaction),
+    Stop(u64),
+}
+
+/// A plan comes with its number of members. The other numbers are consumer ids, as snapshots show them.
+pub enum ConsumerCommand {
+    Start(ConsumerPlan, u32),
+    StartIsolated(Box<IsolatedPlan>, u32),
+    Pause(u64),
+    Resume(u64),
+    Crash(u64),
+    Stop(u64),
+}
+
+pub enum BrowseCommand {
+    Start(BrowseQuery),
+    More,
+    Pause,
+    Stop,
+}
+
+impl ClientCommand {
+    /// Whether the command only changes the state of a client, so that it can run while every broker is down.
+    pub fn works_without_brokers(&self) -> bool {
+        use ConsumerCommand::{Crash, Pause, Resume, Stop};
+        matches!(
+            self,
+            ClientCommand::Consumer(Pause(_) | Resume(_) | Crash(_) | Stop(_))
+                | ClientCommand::Producer(ProducerCommand::EndTransaction(
+                    _,
+                    EndTransaction::Crash
+                ))
+        )
+    }
+}
 
 /// Everything that runs commands.
 pub struct Commands {
@@ -72,107 +127,74 @@ impl Commands {
     }
 
     /// Starts a command.
-    pub fn run(&mut self, now: Time, id: CommandId, command: Command) {
+    pub fn run(&mut self, now: Time, id: CommandId, command: ClientCommand) {
         self.news = true;
         match command {
-            Command::CreateTopic { .. }
-            | Command::DeleteTopic { .. }
-            | Command::UndoDelete { .. }
-            | Command::EmptyTopic { .. }
-            | Command::AddPartitions { .. }
-            | Command::AlterTopic { .. }
-            | Command::AlterBrokers { .. }
-            | Command::RemoveBroker { .. }
-            | Command::ElectLeader { .. }
-            | Command::MoveReplicas { .. }
-            | Command::CancelMove { .. }
-            | Command::ListMoves => {
+            ClientCommand::Topic(command) => {
                 let links = links(&self.bootstrap, "klar-admin");
                 let topics = self.topics.get_or_insert_with(|| Topics::new(links));
                 self.concluded.extend(topics.run(now, id, command));
                 self.pump(now, Client::Admin);
             }
-            Command::CommitOffsets { .. }
-            | Command::DeleteOffsets { .. }
-            | Command::DeleteGroup { .. }
-            | Command::FindOffsets { .. } => self.run_on_groups(now, id, command),
-            Command::AbortTransaction { .. } | Command::AbortHanging { .. } => {
+            ClientCommand::Group(command) => {
+                let links = links(&self.bootstrap, "klar-groups");
+                let groups = self.groups.get_or_insert_with(|| Groups::new(links));
+                let client = groups.run(now, id, command);
+                self.pump(now, client);
+            }
+            ClientCommand::Abort(request) => {
                 let links = links(&self.bootstrap, "klar-admin");
                 let transactions = self
                     .transactions
                     .get_or_insert_with(|| Transactions::new(links));
-                transactions.run(now, id, command);
+                transactions.run(now, id, request);
                 self.pump(now, Client::Transactions);
             }
-            Command::Produce(_)
-            | Command::ProduceTransaction(_)
-            | Command::StartProducer(_)
-            | Command::StartTransactions(_)
-            | Command::EndTransaction { .. }
-            | Command::StopProducer { .. } => self.run_on_producers(now, id, command),
-            Command::StartConsumer { .. }
-            | Command::StartIsolated { .. }
-            | Command::PauseConsumer { .. }
-            | Command::ResumeConsumer { .. }
-            | Command::CrashConsumer { .. }
-            | Command::StopConsumer { .. } => self.run_on_consumers(now, id, command),
-            Command::Browse(query) => self.browse(now, id, query),
-            Command::BrowseMore => self.steer_browser(now, id, "Reading on.", Browser::more),
-            Command::PauseBrowse => self.steer_browser(now, id, "Paused.", |browser, _| {
+            ClientCommand::Producer(command) => self.run_on_producers(now, id, command),
+            ClientCommand::Consumer(command) => self.run_on_consumers(now, id, command),
+            ClientCommand::Browse(command) => self.run_on_browser(now, id, command),
+        }
+    }
+
+    fn run_on_browser(&mut self, now: Time, id: CommandId, command: BrowseCommand) {
+        match command {
+            BrowseCommand::Start(query) => self.browse(now, id, query),
+            BrowseCommand::More => self.steer_browser(now, id, "Reading on.", Browser::more),
+            BrowseCommand::Pause => self.steer_browser(now, id, "Paused.", |browser, _| {
                 browser.pause();
             }),
-            Command::StopBrowse => {
+            BrowseCommand::Stop => {
                 self.drop_browser();
                 self.browser = None;
                 self.concluded.push(Concluded::done(id, "Stopped reading."));
             }
-            _ => unreachable!("no client's business"),
         }
     }
 
-    fn run_on_groups(&mut self, now: Time, id: CommandId, command: Command) {
-        let links = links(&self.bootstrap, "klar-groups");
-        let groups = self.groups.get_or_insert_with(|| Groups::new(links));
-        let client = groups.run(now, id, command);
-        self.pump(now, client);
-    }
-
-    fn run_on_producers(&mut self, now: Time, id: CommandId, command: Command) {
+    fn run_on_producers(&mut self, now: Time, id: CommandId, command: ProducerCommand) {
+        use ProducerCommand as C;
         let producing = &mut self.producing;
         let started = match command {
-            Command::Produce(record) => producing.produce(now, id, record),
-            Command::ProduceTransaction(one) => producing.produce_transaction(now, id, *one),
-            Command::StartProducer(plan) => producing.start(now, id, plan),
-            Command::StartTransactions(plan) => producing.start_transactions(now, id, *plan),
-            Command::EndTransaction { producer, how } => {
-                producing.end_transaction(now, id, producer, how)
-            }
-            Command::StopProducer { id: producer } => producing.stop(now, id, producer),
-            _ => None,
+            C::Produce(record) => producing.produce(now, id, record),
+            C::ProduceTransaction(one) => producing.produce_transaction(now, id, *one),
+            C::Start(plan) => producing.start(now, id, plan),
+            C::StartTransactional(plan) => producing.start_transactions(now, id, *plan),
+            C::EndTransaction(producer, how) => producing.end_transaction(now, id, producer, how),
+            C::Stop(producer) => producing.stop(now, id, producer),
         };
         self.pump_started(now, started);
     }
 
-    fn run_on_consumers(&mut self, now: Time, id: CommandId, command: Command) {
+    fn run_on_consumers(&mut self, now: Time, id: CommandId, command: ConsumerCommand) {
+        use ConsumerCommand as C;
         let consuming = &mut self.consuming;
         let clients: Vec<Client> = match command {
-            Command::StartConsumer { plan, members } => consuming.start(now, id, plan, members),
-            Command::StartIsolated { plan, members } => {
-                consuming.start_isolated(now, id, &plan, members)
-            }
-            Command::PauseConsumer { id: consumer } => {
-                consuming.pause(now, id, consumer).into_iter().collect()
-            }
-            Command::ResumeConsumer { id: consumer } => {
-                consuming.resume(now, id, consumer).into_iter().collect()
-            }
-            Command::CrashConsumer { id: consumer } => {
-                consuming.crash(now, id, consumer).into_iter().collect()
-            }
-            Command::StopConsumer { id: consumer } => {
-                consuming.stop(now, id, consumer).into_iter().collect()
-            }
-            _ => Vec::new(),
+            C::Start(plan, members) => consuming.start(now, id, plan, members),
+            C::StartIsolated(plan, members) => consuming.start_isolated(now, id, &plan, members),
+            C::Pause(consumer) => Vec::from_iter(consuming.pause(now, id, consumer)),
+            C::Resume(consumer) => Vec::from_iter(consuming.resume(now, id, consumer)),
+            C::Crash(consumer) => Vec::from_iter(consuming.crash(now, id, consumer)),
+            C::Stop(consumer) => Vec::from_iter(consuming.stop(now, id, consumer)),
         };
         self.concluded.append(&mut self.consuming.concluded);
         for client in clients {

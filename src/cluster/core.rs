@@ -9,23 +9,23 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use klar_base::ids::{BrokerId, Time};
-use klar_inspect::{
-    ClusterSnapshot, Command, CommandId, EndTransaction, EventKind, Failure, Focus,
-};
+use klar_inspect::{ClusterSnapshot, Command, CommandId, EventKind, Failure, Focus};
 use klar_runtime::{Clock, Ended, Told};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-use super::brokers::pace::PaceCommand;
+use super::admin::placing::Placing;
+use super::admin::topics::TopicCommand;
 use super::brokers::remains::Found;
 use super::brokers::{BrokerCommand, Brokers, News};
 use super::callers::Callers;
-use super::commands::Commands;
+use super::commands::{ClientCommand, Commands};
 use super::concluded::Concluded;
 use super::link::{Reach, Reply, Request, going_down};
 use super::picture::fuse::{Chronicle, Panels, fuse};
 use super::picture::fuse_topics::FusedTopics;
 use super::picture::show::Show;
+use super::routing::{LocalCommand, RoutedCommand, route};
 use super::signals;
 use super::start_file::StartFiles;
 use super::transfers::Transfers;
@@ -322,30 +322,43 @@ impl Core {
     }
 
     fn run_command(&mut self, id: CommandId, command: Command) {
-        if command == Command::Stop {
-            self.conclude(Concluded::done(id, "klar stops."));
-            self.stop("asked to stop".to_owned());
-        } else if let Command::Unlock { .. } = command {
-            self.conclude(Concluded::failed(id, never_locked()));
-        } else if StartFiles::takes(&command) {
-            for refused in self.start_files.run(id, command) {
-                self.conclude(refused);
+        match route(command) {
+            RoutedCommand::Client(command) => self.run_on_clients(id, command),
+            RoutedCommand::Transfer(command) => {
+                self.run_transfer(id, |transfers, now| transfers.run(now, id, command));
             }
-        } else if Transfers::takes(&command) {
-            self.run_transfer(id, |transfers, now| transfers.run(now, id, command));
-        } else if let Some(command) = PaceCommand::of(&command) {
-            self.brokers.run_pace(id, command);
-        } else if let Err(failure) = self.check_stays(&command) {
-            self.conclude(Concluded::failed(id, failure));
-        } else if let Command::ApplyRetention { name } = command {
-            self.brokers.apply_retention(id, name);
-        } else if let Command::CompactNow { name } = command {
-            self.brokers.compact_now(id, name);
-        } else if let Some(command) = BrokerCommand::of(&command) {
-            self.brokers.run(id, command);
-        } else if let Err(failure) = self.begin_removal(id, &command) {
-            self.conclude(Concluded::failed(id, failure));
-        } else if self.brokers.any_alive() || is_about_clients(&command) {
+            RoutedCommand::Unlock { .. } => self.conclude(Concluded::failed(id, never_locked())),
+            RoutedCommand::Local(command) => self.run_local(id, command),
+        }
+    }
+
+    fn run_local(&mut self, id: CommandId, command: LocalCommand) {
+        match command {
+            // A broker that is being removed must not start: its directory is set aside when the controller agrees.
+            LocalCommand::Broker(BrokerCommand::Restart(broker))
+                if self.removing.values().any(|leaving| *leaving == broker) =>
+            {
+                self.conclude(Concluded::failed(id, is_removed(broker)));
+            }
+            LocalCommand::Broker(command) => self.brokers.run(id, command),
+            LocalCommand::RemoveBroker(broker) => self.remove_broker(id, broker),
+            LocalCommand::Pace(command) => self.brokers.run_pace(id, command),
+            LocalCommand::ApplyRetention { topic } => self.brokers.apply_retention(id, topic),
+            LocalCommand::CompactNow { topic } => self.brokers.compact_now(id, topic),
+            LocalCommand::StartFile(command) => {
+                for refused in self.start_files.run(id, command) {
+                    self.conclude(refused);
+                }
+            }
+            LocalCommand::Stop => {
+                self.conclude(Concluded::done(id, "klar stops."));
+                self.stop("asked to stop".to_owned());
+            }
+        }
+    }
+
+    fn run_on_clients(&mut self, id: CommandId, command: ClientCommand) {
+        if self.brokers.any_alive() || command.works_without_brokers() {
             self.commands.run(self.clock.now(), id, command);
         } else {
             self.conclude(Concluded::failed(id, nobody_there()));
@@ -370,24 +383,13 @@ impl Core {
         self.show.news();
     }
 
-    /// A broker that is about to be forgotten is not started: its directory is set aside when the cluster agrees.
-    fn check_stays(&self, command: &Command) -> Result<(), Failure> {
-        match command {
-            Command::RestartBroker { broker }
-                if self.removing.values().any(|leaving| leaving == broker) =>
-            {
-                Err(is_removed(*broker))
-            }
-            _ => Ok(()),
+    fn remove_broker(&mut self, id: CommandId, broker: BrokerId) {
+        if let Err(failure) = self.brokers.check_removable(broker) {
+            return self.conclude(Concluded::failed(id, failure));
         }
-    }
-
-    fn begin_removal(&mut self, id: CommandId, command: &Command) -> Result<(), Failure> {
-        if let Command::RemoveBroker { broker } = command {
-            self.brokers.check_removable(*broker)?;
-            self.removing.insert(id, *broker);
-        }
-        Ok(())
+        self.removing.insert(id, broker);
+        let unregister = TopicCommand::Place(Placing::LookForReplicas(broker));
+        self.run_on_clients(id, ClientCommand::Topic(unregister));
     }
 
     fn begin_turn(&mut self) {
@@ -512,21 +514,6 @@ impl Core {
             },
         )
     }
-}
-
-/// What happens in klar's own clients alone, whether or not a broker runs.
-fn is_about_clients(command: &Command) -> bool {
-    matches!(
-        command,
-        Command::PauseConsumer { .. }
-            | Command::ResumeConsumer { .. }
-            | Command::CrashConsumer { .. }
-            | Command::StopConsumer { .. }
-            | Command::EndTransaction {
-                how: EndTransaction::Crash,
-                ..
-            }
-    )
 }
 
 fn is_removed(broker: BrokerId) -> Failure {

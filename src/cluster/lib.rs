@@ -4,7 +4,7 @@
 //! klar's own clients over TCP, and publishes pictures to its readers. It holds no lock and no broker's memory; a broker
 //! that crashes is a report like any other.
 //!
-//! Reading order: `start`, `core`, `brokers`, `picture`, `commands` with klar's own clients.
+//! Reading order: `start`, `core`, `routing`, `brokers`, `picture`, `commands` with klar's own clients.
 
 mod admin;
 mod blocking;
@@ -26,6 +26,7 @@ mod listeners;
 mod picture;
 mod producing;
 mod remote;
+mod routing;
 mod signals;
 #[doc(hidden)]
 pub mod sources;

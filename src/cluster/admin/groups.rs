@@ -10,11 +10,20 @@ use klar_client::{
     CallError, Consumer, ConsumerConfig, ConsumerEvent, LinksConfig, Machine as _, OffsetQuery,
     Start,
 };
-use klar_inspect::{Command, CommandId, Done, Failure};
+use klar_inspect::{CommandId, Done, Failure};
 
 use super::group_admin::{Change, GroupAdmin};
 use crate::concluded::Concluded;
 use crate::wires::Client;
+
+pub enum GroupCommand {
+    Change(String, Change),
+    /// Looks up the first offset at or after a time in each partition.
+    FindOffsets {
+        time_ms: i64,
+        partitions: Vec<(String, PartitionIndex)>,
+    },
+}
 
 /// The clients and what they were asked.
 pub struct Groups {
@@ -50,22 +59,20 @@ impl Groups {
     }
 
     /// Starts a command; whose client carries it out.
-    pub fn run(&mut self, now: Time, id: CommandId, command: Command) -> Client {
-        let change = match command {
-            Command::CommitOffsets { group, offsets } => (group, Change::Commit(offsets)),
-            Command::DeleteOffsets { group, partitions } => (group, Change::Forget(partitions)),
-            Command::DeleteGroup { group } => (group, Change::Delete),
-            Command::FindOffsets {
+    pub fn run(&mut self, now: Time, id: CommandId, command: GroupCommand) -> Client {
+        match command {
+            GroupCommand::Change(group, change) => {
+                self.admin.ask(now, id, (group, change));
+                Client::Groups
+            }
+            GroupCommand::FindOffsets {
                 time_ms,
                 partitions,
             } => {
                 self.find(now, id, time_ms, partitions);
-                return Client::Offsets;
+                Client::Offsets
             }
-            _ => unreachable!("no command about groups"),
-        };
-        self.admin.ask(now, id, change);
-        Client::Groups
+        }
     }
 
     pub fn next_wakeup(&self) -> Option<Time> {

@@ -2,6 +2,6 @@
 
 pub mod group_admin;
 pub mod groups;
-mod placing;
+pub mod placing;
 pub mod topics;
 pub mod transactions;

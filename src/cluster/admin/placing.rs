@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_client::{AdminAnswer, AdminRequest, CallError, Placed, Placement};
-use klar_inspect::{Command, Failure};
+use klar_inspect::Failure;
 use klar_wire::ErrorCode;
 
 /// Partitions a refusal names; of more it says how many.
@@ -63,33 +63,26 @@ impl std::fmt::Display for Named {
 }
 
 impl Placing {
-    /// What a command begins with, if it is one of these.
-    pub fn of(command: &Command) -> Option<Placing> {
-        let named = |topic: &String, partition: &PartitionIndex| Named {
-            topic: topic.clone(),
-            partition: *partition,
-        };
-        Some(match command {
-            Command::ElectLeader {
-                topic,
-                partition,
-                broker,
-                unclean,
-            } => Placing::Find(Wish {
-                of: named(topic, partition),
-                broker: *broker,
-                unclean: *unclean,
-            }),
-            Command::MoveReplicas {
-                topic,
-                partition,
-                brokers,
-            } => Placing::Move(named(topic, partition), brokers.clone()),
-            Command::CancelMove { topic, partition } => Placing::Cancel(named(topic, partition)),
-            Command::ListMoves => Placing::ListMoves,
-            Command::RemoveBroker { broker } => Placing::LookForReplicas(*broker),
-            _ => return None,
+    pub fn elect(
+        topic: String,
+        partition: PartitionIndex,
+        broker: BrokerId,
+        unclean: bool,
+    ) -> Placing {
+        let of = Named { topic, partition };
+        Placing::Find(Wish {
+            of,
+            broker,
+            unclean,
         })
+    }
+
+    pub fn reassign(topic: String, partition: PartitionIndex, brokers: Vec<BrokerId>) -> Placing {
+        Placing::Move(Named { topic, partition }, brokers)
+    }
+
+    pub fn cancel(topic: String, partition: PartitionIndex) -> Placing {
+        Placing::Cancel(Named { topic, partition })
     }
 
     /// What to ask.
@@ -308,13 +301,7 @@ mod tests {
         at: Placed,
         moving: bool,
     ) -> Result<(Vec<BrokerId>, bool), String> {
-        let command = Command::ElectLeader {
-            topic: "t".into(),
-            partition: PartitionIndex(0),
-            broker: BrokerId(broker),
-            unclean,
-        };
-        let mut placing = Placing::of(&command).unwrap();
+        let mut placing = Placing::elect("t".into(), PartitionIndex(0), BrokerId(broker), unclean);
         let mut order = at.replicas.clone();
         loop {
             let answer = match &placing {

@@ -7,10 +7,20 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::Time;
 use klar_client::{Admin, AdminAnswer, AdminRequest, LinksConfig, OperationId};
-use klar_inspect::{Command, CommandId, Failure, UNDO_DELETE_MS};
+use klar_inspect::{CommandId, Failure, UNDO_DELETE_MS};
 
 use super::placing::{Next, Placing};
 use crate::concluded::Concluded;
+
+#[derive(Clone)]
+pub enum TopicCommand {
+    /// A command that is a single admin request.
+    Request(AdminRequest),
+    /// The first step of a command that takes several requests.
+    Place(Placing),
+    ScheduleDelete(String),
+    UndoDelete(String),
+}
 
 /// The admin and what it was asked.
 pub struct Topics {
@@ -42,23 +52,20 @@ impl Topics {
     }
 
     /// Starts a topic command; a conclusion that is known at once comes back.
-    pub fn run(&mut self, now: Time, id: CommandId, command: Command) -> Option<Concluded> {
+    pub fn run(&mut self, now: Time, id: CommandId, command: TopicCommand) -> Option<Concluded> {
         match command {
-            Command::DeleteTopic { name, now: false } => Some(self.schedule_delete(now, id, name)),
-            Command::UndoDelete { name } => Some(self.undo_delete(id, &name)),
-            other => {
-                if let Some(placing) = Placing::of(&other) {
-                    self.place(now, id, placing);
-                    return None;
-                }
-                let (request, sentence) = request_of(other)?;
+            TopicCommand::ScheduleDelete(name) => return Some(self.schedule_delete(now, id, name)),
+            TopicCommand::UndoDelete(name) => return Some(self.undo_delete(id, &name)),
+            TopicCommand::Place(placing) => self.place(now, id, placing),
+            TopicCommand::Request(request) => {
                 if let AdminRequest::DeleteTopic { name } = &request {
                     self.deleting.remove(name);
                 }
+                let sentence = success_message(&request);
                 self.ask(now, id, request, sentence, false);
-                None
             }
         }
+        None
     }
 
     /// Deletes what has waited long enough; true when something was due.
@@ -200,54 +207,22 @@ impl Topics {
     }
 }
 
-/// The admin's request for a command, and the sentence that says it is done.
-fn request_of(command: Command) -> Option<(AdminRequest, String)> {
-    let asked = match command {
-        Command::CreateTopic {
-            name,
-            partitions,
-            replication_factor,
-            configs,
-        } => {
-            let sentence = match partitions {
-                1 => format!("Topic {name} is there, with 1 partition."),
-                _ => format!("Topic {name} is there, with {partitions} partitions."),
-            };
-            let request = AdminRequest::CreateTopic {
-                name,
-                partitions,
-                replication_factor,
-                configs,
-            };
-            (request, sentence)
-        }
-        Command::DeleteTopic { name, .. } => {
-            let sentence = format!("Topic {name} is deleted.");
-            (AdminRequest::DeleteTopic { name }, sentence)
-        }
-        Command::EmptyTopic { name } => {
-            let sentence = format!("Topic {name} is empty; its id and settings stay.");
-            (AdminRequest::EmptyTopic { topic: name }, sentence)
-        }
-        Command::AddPartitions { name, total } => {
-            let sentence = format!("Topic {name} has {total} partitions now.");
-            (AdminRequest::AddPartitions { topic: name, total }, sentence)
-        }
-        Command::AlterTopic { name, configs } => {
-            let sentence = format!("Topic {name} has its new settings.");
-            let request = AdminRequest::AlterTopic {
-                topic: name,
-                configs,
-            };
-            (request, sentence)
-        }
-        Command::AlterBrokers { configs } => {
-            let sentence = "The brokers have their new settings.".to_owned();
-            (AdminRequest::AlterBrokers { configs }, sentence)
-        }
-        _ => return None,
-    };
-    Some(asked)
+fn success_message(request: &AdminRequest) -> String {
+    use AdminRequest as R;
+    match request {
+        R::CreateTopic {
+            name, partitions, ..
+        } => match partitions {
+            1 => format!("Topic {name} is there, with 1 partition."),
+            _ => format!("Topic {name} is there, with {partitions} partitions."),
+        },
+        R::DeleteTopic { name } => format!("Topic {name} is deleted."),
+        R::EmptyTopic { topic } => format!("Topic {topic} is empty; its id and settings stay."),
+        R::AddPartitions { topic, total } => format!("Topic {topic} has {total} partitions now."),
+        R::AlterTopic { topic, .. } => format!("Topic {topic} has its new settings."),
+        R::AlterBrokers { .. } => "The brokers have their new settings.".to_owned(),
+        R::DeleteRecords { .. } | R::DescribeConfigs { .. } | R::Placement(_) => "Done.".to_owned(),
+    }
 }
 
 #[cfg(test)]
@@ -258,11 +233,8 @@ mod tests {
         Topics::new(LinksConfig::new("127.0.0.1", 9092, "test"))
     }
 
-    fn delete(name: &str) -> Command {
-        Command::DeleteTopic {
-            name: name.into(),
-            now: false,
-        }
+    fn delete(name: &str) -> TopicCommand {
+        TopicCommand::ScheduleDelete(name.into())
     }
 
     #[test]
@@ -271,7 +243,7 @@ mod tests {
         let scheduled = topics.run(Time(0), CommandId(1), delete("a")).unwrap();
         assert!(scheduled.result.is_ok());
         assert_eq!(topics.next_due(), Some(Time::from_ms(UNDO_DELETE_MS)));
-        let undo = Command::UndoDelete { name: "a".into() };
+        let undo = TopicCommand::UndoDelete("a".into());
         assert!(
             topics
                 .run(Time(1), CommandId(2), undo.clone())

@@ -6,7 +6,7 @@ use klar_base::ids::Time;
 use klar_client::{
     AbortAnswer, AbortRequest, CallError, LinksConfig, OperationId, TransactionAdmin,
 };
-use klar_inspect::{Command, CommandId, Failure, one_line};
+use klar_inspect::{CommandId, Failure, one_line};
 use klar_wire::ErrorCode;
 
 use crate::concluded::Concluded;
@@ -25,20 +25,7 @@ impl Transactions {
         }
     }
 
-    pub fn run(&mut self, now: Time, id: CommandId, command: Command) {
-        let request = match command {
-            Command::AbortTransaction { transactional_id } => AbortRequest::OfId(transactional_id),
-            Command::AbortHanging {
-                topic,
-                partition,
-                first,
-            } => AbortRequest::Hanging {
-                topic,
-                partition,
-                first,
-            },
-            _ => unreachable!("no command that aborts"),
-        };
+    pub fn run(&mut self, now: Time, id: CommandId, request: AbortRequest) {
         let operation = self.admin.request(now, request.clone());
         self.asked.insert(operation, (id, request));
     }

@@ -4,7 +4,7 @@
 
 use klar_base::ids::BrokerId;
 use klar_base::links::{End, Wire};
-use klar_inspect::{BrokerState, Command, CommandId, EventKind, Failure, MAX_LINK_DELAY_MS};
+use klar_inspect::{BrokerState, CommandId, EventKind, Failure, MAX_LINK_DELAY_MS};
 use klar_system::patiently;
 
 use super::ports::open_another;
@@ -68,34 +68,6 @@ pub enum BrokerCommand {
     Heal,
     Add,
     PullPlug,
-}
-
-impl BrokerCommand {
-    /// The command as one about brokers, if it is one.
-    pub fn of(command: &Command) -> Option<BrokerCommand> {
-        Some(match *command {
-            Command::KillBroker { broker } => BrokerCommand::Kill(broker),
-            Command::StopBroker { broker } => BrokerCommand::Stop(broker),
-            Command::RestartBroker { broker } => BrokerCommand::Restart(broker),
-            Command::PauseBroker { broker } => BrokerCommand::Pause(broker),
-            Command::ResumeBroker { broker } => BrokerCommand::Resume(broker),
-            Command::CutLink {
-                from,
-                to,
-                both_ways,
-            } => BrokerCommand::Cut {
-                from,
-                to,
-                both_ways,
-            },
-            Command::SlowLink { a, b, delay_ms } => BrokerCommand::Slow { a, b, delay_ms },
-            Command::HealLink { a, b } => BrokerCommand::HealOne { a, b },
-            Command::HealLinks => BrokerCommand::Heal,
-            Command::AddBroker => BrokerCommand::Add,
-            Command::PullPlug => BrokerCommand::PullPlug,
-            _ => return None,
-        })
-    }
 }
 
 impl Brokers {

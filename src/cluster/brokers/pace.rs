@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use klar_base::ids::BrokerId;
-use klar_inspect::{Command, EventKind, Failure, HeldMessage, MAX_SLOWDOWN, PaceSnapshot};
+use klar_inspect::{EventKind, Failure, HeldMessage, MAX_SLOWDOWN, PaceSnapshot};
 use klar_runtime::{Clock, Course, Gate};
 use tokio::sync::watch;
 
@@ -25,21 +25,6 @@ pub enum PaceCommand {
     Step,
     Freeze,
     Thaw,
-}
-
-impl PaceCommand {
-    /// The command as one about time, if it is one.
-    pub fn of(command: &Command) -> Option<PaceCommand> {
-        Some(match command {
-            Command::SlowTime { times } => PaceCommand::Slow(*times),
-            Command::PauseTime => PaceCommand::Pause,
-            Command::ResumeTime => PaceCommand::Resume,
-            Command::Step => PaceCommand::Step,
-            Command::FreezeReplication => PaceCommand::Freeze,
-            Command::ThawReplication => PaceCommand::Thaw,
-            _ => return None,
-        })
-    }
 }
 
 /// What a command came to.

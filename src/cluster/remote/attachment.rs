@@ -20,6 +20,7 @@ use crate::concluded::Concluded;
 use crate::link::{Reach, Request, going_down};
 use crate::picture::fuse::Chronicle;
 use crate::picture::show::Show;
+use crate::routing::{RoutedCommand, route};
 use crate::transfers::Transfers;
 use crate::wires::{Client, EVENTS_QUEUED, Happened, WireEvent, Wires};
 
@@ -245,15 +246,19 @@ impl Attachment {
             // A deletion that waited could outlast the unlocked time.
             *at_once = true;
         }
-        if let Command::Unlock { minutes } = command {
-            let concluded = match self.lock.turn(now, minutes) {
+        let concluded = match route(command) {
+            RoutedCommand::Client(command) => {
+                self.commands.run(now, id, command);
+                None
+            }
+            RoutedCommand::Transfer(command) => self.transfers.run(now, id, command),
+            RoutedCommand::Unlock { minutes } => Some(match self.lock.turn(now, minutes) {
                 Ok(sentence) => Concluded::done(id, sentence),
                 Err(failure) => Concluded::failed(id, failure),
-            };
-            self.conclude(now, concluded);
-        } else if !Transfers::takes(&command) {
-            self.commands.run(now, id, command);
-        } else if let Some(concluded) = self.transfers.run(now, id, command) {
+            }),
+            RoutedCommand::Local(_) => Some(Concluded::failed(id, only_local())),
+        };
+        if let Some(concluded) = concluded {
             self.conclude(now, concluded);
         }
         self.show.news();

@@ -19,11 +19,11 @@ mod values;
 
 use std::collections::VecDeque;
 use std::io::Read as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 pub use format::StartFile;
-use klar_inspect::{Command, CommandId, Done, Failure, MADE_KEPT, Made, StartFrom};
+use klar_inspect::{CommandId, Done, Failure, MADE_KEPT, Made, StartFrom};
 use klar_system::open_regular;
 use tokio::sync::mpsc;
 
@@ -44,6 +44,20 @@ const CLIENT_ID: &str = "klar-start-file";
 /// Errands that may wait for the one under way.
 const ERRANDS_QUEUED: usize = 16;
 
+/// A command as it waits in the queue. What it refers to is looked up when its turn comes.
+pub enum StartFileCommand {
+    Apply(StartFrom),
+    /// `None` is the file that was applied last.
+    Reset(Option<StartFrom>),
+    Export {
+        file: Option<PathBuf>,
+        records: u32,
+        replace: bool,
+    },
+    /// Removes what the start file with this name created.
+    Remove(String),
+}
+
 /// Something to do with start files.
 enum Errand {
     Apply(StartFrom),
@@ -57,7 +71,7 @@ pub struct StartFiles {
     requests: mpsc::Sender<Request>,
     /// An errand is under way.
     is_busy: bool,
-    waiting: VecDeque<(CommandId, Command)>,
+    waiting: VecDeque<(CommandId, StartFileCommand)>,
     /// The one applied last: what a reset goes back to.
     last: Option<StartFrom>,
     made: VecDeque<Made>,
@@ -74,17 +88,6 @@ impl StartFiles {
         }
     }
 
-    /// Whether a command is about start files.
-    pub fn takes(command: &Command) -> bool {
-        matches!(
-            command,
-            Command::ApplyStart { .. }
-                | Command::ResetToStart { .. }
-                | Command::ExportStart { .. }
-                | Command::RemoveMade { .. }
-        )
-    }
-
     /// What applied files made, the oldest first.
     pub fn made(&self) -> Vec<Made> {
         self.made.iter().cloned().collect()
@@ -92,7 +95,7 @@ impl StartFiles {
 
     /// Runs a command after those before it; its end comes as [`Request::ErrandEnded`]. Commands that ended at once are
     /// returned.
-    pub fn run(&mut self, id: CommandId, command: Command) -> Vec<Concluded> {
+    pub fn run(&mut self, id: CommandId, command: StartFileCommand) -> Vec<Concluded> {
         if self.waiting.len() == ERRANDS_QUEUED {
             let failure = Failure {
                 name: "BUSY".into(),
@@ -117,7 +120,7 @@ impl StartFiles {
         refused
     }
 
-    fn begin(&mut self, id: CommandId, command: Command) -> Result<(), Failure> {
+    fn begin(&mut self, id: CommandId, command: StartFileCommand) -> Result<(), Failure> {
         let errand = self.errand(command)?;
         let report = move |ended: Result<ErrandEnd, String>| {
             let ended = ended.unwrap_or_else(|why| ErrandEnd::failed(broke(&why)));
@@ -130,10 +133,10 @@ impl StartFiles {
         Ok(())
     }
 
-    fn errand(&self, command: Command) -> Result<Errand, Failure> {
+    fn errand(&self, command: StartFileCommand) -> Result<Errand, Failure> {
         Ok(match command {
-            Command::ApplyStart { from } => Errand::Apply(from),
-            Command::ResetToStart { from } => {
+            StartFileCommand::Apply(from) => Errand::Apply(from),
+            StartFileCommand::Reset(from) => {
                 let from = from.or_else(|| self.last.clone());
                 Errand::Reset(from.ok_or_else(|| Failure {
                     name: "NO_START_FILE".into(),
@@ -141,7 +144,7 @@ impl StartFiles {
                     what_to_do: "Name the file to go back to".into(),
                 })?)
             }
-            Command::ExportStart {
+            StartFileCommand::Export {
                 file,
                 records,
                 replace,
@@ -150,7 +153,7 @@ impl StartFiles {
                 records,
                 replace,
             }),
-            Command::RemoveMade { name } => {
+            StartFileCommand::Remove(name) => {
                 let made = self.made.iter().find(|made| made.name == name);
                 Errand::Remove(made.cloned().ok_or_else(|| Failure {
                     name: "NOTHING_MADE".into(),
@@ -158,7 +161,6 @@ impl StartFiles {
                     what_to_do: "Delete its topics one by one".into(),
                 })?)
             }
-            _ => unreachable!("`takes` was asked"),
         })
     }
 

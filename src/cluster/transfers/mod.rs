@@ -18,14 +18,13 @@ use std::time::{Duration, Instant};
 
 use klar_base::ids::Time;
 use klar_inspect::{
-    Command, CommandId, ExportPlan, Failure, ImportPlan, Isolation, TransferSnapshot,
-    TransferState, TransferWay,
+    CommandId, ExportPlan, Failure, ImportPlan, Isolation, TransferSnapshot, TransferState,
+    TransferWay,
 };
 use tokio::sync::{mpsc, oneshot};
 
 use self::export::Sink;
-use self::import::InTransaction;
-pub use self::import::{FileCheck, left_out};
+pub use self::import::{FileCheck, InTransaction, left_out};
 pub use self::limits::{MAX_RECORD_BYTES, TopicLimits};
 pub use self::pieces::{End, OpenFile, PieceReader, RecordSelection};
 use super::concluded::Concluded;
@@ -41,6 +40,12 @@ const REPORTED_EVERY: Duration = Duration::from_millis(250);
 
 /// Ends, or loses its sender, when the transfer is to end.
 type Cancelled = oneshot::Receiver<()>;
+
+pub enum TransferCommand {
+    Import(ImportPlan, Option<InTransaction>),
+    Export(ExportPlan, Isolation),
+    Cancel(u64),
+}
 
 /// All transfers.
 pub struct Transfers {
@@ -98,43 +103,19 @@ impl Transfers {
         }
     }
 
-    /// Whether a command is about transfers.
-    pub fn takes(command: &Command) -> bool {
-        matches!(
-            command,
-            Command::ImportRecords(_)
-                | Command::ImportTransaction { .. }
-                | Command::ExportRecords(_)
-                | Command::ExportIsolated { .. }
-                | Command::CancelTransfer { .. }
-        )
-    }
-
     /// Runs a command. What ended at once is returned; the rest ends with [`Transfers::on_news`].
-    pub fn run(&mut self, now: Time, id: CommandId, command: Command) -> Option<Concluded> {
-        let export = |plan, isolation| Order::Export(plan, isolation, Sink::File);
+    pub fn run(&mut self, now: Time, id: CommandId, command: TransferCommand) -> Option<Concluded> {
         match command {
-            Command::ImportRecords(plan) => self.begin(now, id, Order::Import(plan, None)),
-            Command::ImportTransaction {
-                plan,
-                transactional_id,
-                timeout_ms,
-            } => {
-                let transaction = InTransaction {
-                    transactional_id,
-                    timeout_ms,
-                };
-                self.begin(now, id, Order::Import(*plan, Some(transaction)))
+            TransferCommand::Import(plan, transaction) => {
+                self.begin(now, id, Order::Import(plan, transaction))
             }
-            Command::ExportRecords(plan) => self.begin(now, id, export(plan, Isolation::default())),
-            Command::ExportIsolated { plan, isolation } => {
-                self.begin(now, id, export(*plan, isolation))
+            TransferCommand::Export(plan, isolation) => {
+                self.begin(now, id, Order::Export(plan, isolation, Sink::File))
             }
-            Command::CancelTransfer { id: transfer } => Some(match self.cancel(transfer) {
+            TransferCommand::Cancel(transfer) => Some(match self.cancel(transfer) {
                 Ok(sentence) => Concluded::done(id, sentence),
                 Err(failure) => Concluded::failed(id, failure),
             }),
-            _ => unreachable!("`takes` was asked"),
         }
     }
 

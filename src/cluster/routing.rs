@@ -1,0 +1,141 @@
+//! Routes each [`Command`] to the part of the cluster that runs it.
+//!
+//! This is the only place that takes a command apart. Neither its `match` nor those of the parts have a wildcard, so a new
+//! command does not compile until something runs it.
+
+use klar_base::ids::BrokerId;
+use klar_client::{AbortRequest, AdminRequest};
+use klar_inspect::{Command, Isolation};
+
+use super::admin::group_admin::Change;
+use super::admin::groups::GroupCommand;
+use super::admin::placing::Placing;
+use super::admin::topics::TopicCommand;
+use super::brokers::BrokerCommand;
+use super::brokers::pace::PaceCommand;
+use super::commands::{BrowseCommand, ClientCommand, ConsumerCommand, ProducerCommand};
+use super::start_file::StartFileCommand;
+use super::transfers::{InTransaction, TransferCommand};
+
+/// A command in the terms of the part that runs it.
+pub enum RoutedCommand {
+    Client(ClientCommand),
+    Transfer(TransferCommand),
+    /// Only a remote cluster has a lock.
+    Unlock {
+        minutes: u32,
+    },
+    /// The command needs brokers that run in this process.
+    Local(LocalCommand),
+}
+
+/// A command that only klar's own cluster runs.
+pub enum LocalCommand {
+    Broker(BrokerCommand),
+    RemoveBroker(BrokerId),
+    Pace(PaceCommand),
+    ApplyRetention { topic: Option<String> },
+    CompactNow { topic: Option<String> },
+    StartFile(StartFileCommand),
+    Stop,
+}
+
+#[rustfmt::skip]
+#[expect(clippy::too_many_lines, reason = "a table: one arm per command")]
+pub fn route(command: Command) -> RoutedCommand {
+    use Command as C;
+    use RoutedCommand::{Client, Local, Transfer, Unlock};
+
+    let topics = |command| Client(ClientCommand::Topic(command));
+    let admin = |request| topics(TopicCommand::Request(request));
+    let placement = |first_step| topics(TopicCommand::Place(first_step));
+    let groups = |command| Client(ClientCommand::Group(command));
+    let abort = |request| Client(ClientCommand::Abort(request));
+    let producers = |command| Client(ClientCommand::Producer(command));
+    let consumers = |command| Client(ClientCommand::Consumer(command));
+    let browser = |command| Client(ClientCommand::Browse(command));
+    let brokers = |command| Local(LocalCommand::Broker(command));
+    let pace = |command| Local(LocalCommand::Pace(command));
+    let start_files = |command| Local(LocalCommand::StartFile(command));
+
+    match command {
+        C::CreateTopic { name, partitions, replication_factor, configs } =>
+            admin(AdminRequest::CreateTopic { name, partitions, replication_factor, configs }),
+        C::DeleteTopic { name, now: true } => admin(AdminRequest::DeleteTopic { name }),
+        C::DeleteTopic { name, now: false } => topics(TopicCommand::ScheduleDelete(name)),
+        C::UndoDelete { name } => topics(TopicCommand::UndoDelete(name)),
+        C::EmptyTopic { name } => admin(AdminRequest::EmptyTopic { topic: name }),
+        C::AddPartitions { name, total } => admin(AdminRequest::AddPartitions { topic: name, total }),
+        C::AlterTopic { name, configs } => admin(AdminRequest::AlterTopic { topic: name, configs }),
+        C::AlterBrokers { configs } => admin(AdminRequest::AlterBrokers { configs }),
+
+        C::ElectLeader { topic, partition, broker, unclean } => placement(Placing::elect(topic, partition, broker, unclean)),
+        C::MoveReplicas { topic, partition, brokers } => placement(Placing::reassign(topic, partition, brokers)),
+        C::CancelMove { topic, partition } => placement(Placing::cancel(topic, partition)),
+        C::ListMoves => placement(Placing::ListMoves),
+
+        C::CommitOffsets { group, offsets } => groups(GroupCommand::Change(group, Change::Commit(offsets))),
+        C::DeleteOffsets { group, partitions } => groups(GroupCommand::Change(group, Change::Forget(partitions))),
+        C::DeleteGroup { group } => groups(GroupCommand::Change(group, Change::Delete)),
+        C::FindOffsets { time_ms, partitions } => groups(GroupCommand::FindOffsets { time_ms, partitions }),
+
+        C::AbortTransaction { transactional_id } => abort(AbortRequest::OfId(transactional_id)),
+        C::AbortHanging { topic, partition, first } => abort(AbortRequest::Hanging { topic, partition, first }),
+
+        C::Produce(record) => producers(ProducerCommand::Produce(record)),
+        C::ProduceTransaction(transaction) => producers(ProducerCommand::ProduceTransaction(transaction)),
+        C::StartProducer(plan) => producers(ProducerCommand::Start(plan)),
+        C::StartTransactions(plan) => producers(ProducerCommand::StartTransactional(plan)),
+        C::EndTransaction { producer, how } => producers(ProducerCommand::EndTransaction(producer, how)),
+        C::StopProducer { id } => producers(ProducerCommand::Stop(id)),
+
+        C::StartConsumer { plan, members } => consumers(ConsumerCommand::Start(plan, members)),
+        C::StartIsolated { plan, members } => consumers(ConsumerCommand::StartIsolated(plan, members)),
+        C::PauseConsumer { id } => consumers(ConsumerCommand::Pause(id)),
+        C::ResumeConsumer { id } => consumers(ConsumerCommand::Resume(id)),
+        C::CrashConsumer { id } => consumers(ConsumerCommand::Crash(id)),
+        C::StopConsumer { id } => consumers(ConsumerCommand::Stop(id)),
+
+        C::Browse(query) => browser(BrowseCommand::Start(query)),
+        C::BrowseMore => browser(BrowseCommand::More),
+        C::PauseBrowse => browser(BrowseCommand::Pause),
+        C::StopBrowse => browser(BrowseCommand::Stop),
+
+        C::ImportRecords(plan) => Transfer(TransferCommand::Import(plan, None)),
+        C::ImportTransaction { plan, transactional_id, timeout_ms } =>
+            Transfer(TransferCommand::Import(*plan, Some(InTransaction { transactional_id, timeout_ms }))),
+        C::ExportRecords(plan) => Transfer(TransferCommand::Export(plan, Isolation::default())),
+        C::ExportIsolated { plan, isolation } => Transfer(TransferCommand::Export(*plan, isolation)),
+        C::CancelTransfer { id } => Transfer(TransferCommand::Cancel(id)),
+
+        C::KillBroker { broker } => brokers(BrokerCommand::Kill(broker)),
+        C::StopBroker { broker } => brokers(BrokerCommand::Stop(broker)),
+        C::RestartBroker { broker } => brokers(BrokerCommand::Restart(broker)),
+        C::PauseBroker { broker } => brokers(BrokerCommand::Pause(broker)),
+        C::ResumeBroker { broker } => brokers(BrokerCommand::Resume(broker)),
+        C::CutLink { from, to, both_ways } => brokers(BrokerCommand::Cut { from, to, both_ways }),
+        C::SlowLink { a, b, delay_ms } => brokers(BrokerCommand::Slow { a, b, delay_ms }),
+        C::HealLink { a, b } => brokers(BrokerCommand::HealOne { a, b }),
+        C::HealLinks => brokers(BrokerCommand::Heal),
+        C::PullPlug => brokers(BrokerCommand::PullPlug),
+        C::AddBroker => brokers(BrokerCommand::Add),
+        C::RemoveBroker { broker } => Local(LocalCommand::RemoveBroker(broker)),
+
+        C::SlowTime { times } => pace(PaceCommand::Slow(times)),
+        C::PauseTime => pace(PaceCommand::Pause),
+        C::ResumeTime => pace(PaceCommand::Resume),
+        C::Step => pace(PaceCommand::Step),
+        C::FreezeReplication => pace(PaceCommand::Freeze),
+        C::ThawReplication => pace(PaceCommand::Thaw),
+
+        C::ApplyStart { from } => start_files(StartFileCommand::Apply(from)),
+        C::ResetToStart { from } => start_files(StartFileCommand::Reset(from)),
+        C::ExportStart { file, records, replace } => start_files(StartFileCommand::Export { file, records, replace }),
+        C::RemoveMade { name } => start_files(StartFileCommand::Remove(name)),
+
+        C::ApplyRetention { name } => Local(LocalCommand::ApplyRetention { topic: name }),
+        C::CompactNow { name } => Local(LocalCommand::CompactNow { topic: name }),
+        C::Stop => Local(LocalCommand::Stop),
+        C::Unlock { minutes } => Unlock { minutes },
+    }
+}
