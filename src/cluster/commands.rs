@@ -340,7 +340,7 @@ impl Commands {
             Client::Browse(number) if number == self.browses => self
                 .browser
                 .as_mut()
-                .map(|b| &mut b.consumer as &mut dyn Machine),
+                .map(|b| &mut b.reader.consumer as &mut dyn Machine),
             Client::Browse(_) | Client::Survey => None,
             Client::Single(_) | Client::Producer(_) => self.producing.machine(client),
             Client::Consumer(number) => self.consuming.machine(number),

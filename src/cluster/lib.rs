@@ -25,6 +25,7 @@ mod link;
 mod listeners;
 mod picture;
 mod producing;
+mod range_reader;
 mod remote;
 mod routing;
 mod signals;

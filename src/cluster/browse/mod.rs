@@ -7,13 +7,12 @@ mod row;
 mod scan;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 
+use crate::range_reader::{RangeChunk, RangeEvent, RangeReader};
 use klar_base::ids::{Offset, PartitionIndex, Time};
-use klar_client::{
-    CallError, Consumer, ConsumerConfig, ConsumerEvent, Fetched, LinksConfig, Machine as _,
-    OffsetQuery, Start,
-};
+use klar_client::{CallError, Consumer, ConsumerConfig, Fetched, LinksConfig, Machine as _, Start};
 use klar_inspect::{
     Browse, BrowseFrom, BrowseQuery, BrowseRow, BrowseState, Failure, MAX_BROWSE_ROWS,
 };
@@ -27,14 +26,11 @@ const TOPIC_PATIENCE_MS: i64 = 3_000;
 
 /// A running or finished browse.
 pub struct Browser {
-    pub consumer: Consumer,
+    pub reader: RangeReader,
     query: BrowseQuery,
     filter: Filter,
     since: Time,
     phase: Phase,
-    /// Offsets still asked for: whose they are and which end.
-    asked: BTreeMap<OffsetQuery, (PartitionIndex, End)>,
-    ends: BTreeMap<PartitionIndex, Ends>,
     scans: BTreeMap<PartitionIndex, Scan>,
     rows: VecDeque<Arc<BrowseRow>>,
     /// Matches beyond the limit, not shown yet, in order.
@@ -57,31 +53,17 @@ enum Phase {
     Failed(Failure),
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum End {
-    Start,
-    Finish,
-}
-
-#[derive(Debug, Clone, Copy, Default)]
-struct Ends {
-    start: Option<Offset>,
-    finish: Option<Offset>,
-}
-
 impl Browser {
     pub fn new(now: Time, query: BrowseQuery, links: LinksConfig) -> Browser {
         let mut consumer = Consumer::new(ConsumerConfig::new(links));
         consumer.watch_topic(now, &query.topic);
         Browser {
-            consumer,
+            reader: RangeReader::new(consumer),
             filter: Filter::new(&query),
             limit: query.limit.clamp(1, MAX_BROWSE_ROWS),
             query,
             since: now,
             phase: Phase::FindPartitions,
-            asked: BTreeMap::new(),
-            ends: BTreeMap::new(),
             scans: BTreeMap::new(),
             rows: VecDeque::new(),
             held: VecDeque::new(),
@@ -132,7 +114,7 @@ impl Browser {
     pub fn next_wakeup(&self) -> Option<Time> {
         let patience =
             (self.phase == Phase::FindPartitions).then(|| self.since.plus_ms(TOPIC_PATIENCE_MS));
-        let machine = self.consumer.next_wakeup();
+        let machine = self.reader.consumer.next_wakeup();
         [patience, machine, self.again].into_iter().flatten().min()
     }
 
@@ -155,7 +137,7 @@ impl Browser {
     }
 
     fn find_partitions(&mut self, now: Time) -> bool {
-        let Some(topic) = self.consumer.cluster().topics.get(&self.query.topic) else {
+        let Some(topic) = self.reader.consumer.cluster().topics.get(&self.query.topic) else {
             return self.lose_patience(now, None);
         };
         if topic.error != 0 || topic.partitions.is_empty() {
@@ -168,8 +150,14 @@ impl Browser {
             None => (0..count).map(PartitionIndex).collect(),
         };
         self.phase = Phase::FindEnds;
+        let start = match self.query.from {
+            BrowseFrom::Newest | BrowseFrom::Earliest | BrowseFrom::Offset(_) => Start::Earliest,
+            BrowseFrom::TimeMs(ms) => Start::TimeMs(ms),
+            BrowseFrom::LiveTail => Start::Latest,
+        };
         for partition in partitions {
-            self.ask_ends(now, partition);
+            let place = (self.query.topic.clone(), partition);
+            self.reader.look_up(now, place, start..Start::Latest);
         }
         true
     }
@@ -186,90 +174,60 @@ impl Browser {
         true
     }
 
-    fn ask_ends(&mut self, now: Time, partition: PartitionIndex) {
-        let start = match self.query.from {
-            BrowseFrom::Newest | BrowseFrom::Earliest | BrowseFrom::Offset(_) => Start::Earliest,
-            BrowseFrom::TimeMs(ms) => Start::TimeMs(ms),
-            BrowseFrom::LiveTail => Start::Latest,
-        };
-        self.ends.insert(partition, Ends::default());
-        for (at, end) in [(start, End::Start), (Start::Latest, End::Finish)] {
-            let query = self
-                .consumer
-                .ask_offset(now, &self.query.topic, partition, at);
-            self.asked.insert(query, (partition, end));
-        }
-    }
-
     /// Takes one piece of records, and everything smaller before it.
     fn take_event(&mut self, now: Time) -> bool {
         let mut changed = false;
-        while let Some(event) = self.consumer.poll_event() {
+        while let Some(event) = self.reader.poll() {
             changed = true;
             match event {
-                ConsumerEvent::Offset { query, answer, .. } => self.on_offset(now, query, answer),
-                ConsumerEvent::Records(fetched) => {
+                RangeEvent::Found(partition, offsets) => self.add_scan(now, partition, offsets),
+                RangeEvent::Chunk(RangeChunk {
+                    records: Some(fetched),
+                    ..
+                }) => {
                     self.on_records(now, &fetched);
                     self.again = Some(now);
                     return true;
                 }
-                ConsumerEvent::Moved { partition, to, .. } => {
-                    if let Some(scan) = self.scans.get_mut(&partition) {
-                        scan.advance(to);
+                RangeEvent::Chunk(deleted) => {
+                    if let Some(scan) = self.scans.get_mut(&deleted.place.1) {
+                        scan.advance(deleted.offsets.end);
                     }
-                    self.on_progress(now, partition);
+                    self.on_progress(now);
                 }
-                ConsumerEvent::Failed { error, .. } => self.fail(error.to_failure()),
+                RangeEvent::Failed(_, error) => self.fail(error.to_failure()),
             }
         }
         changed
     }
 
-    fn on_offset(&mut self, now: Time, query: OffsetQuery, answer: Result<Offset, CallError>) {
-        let Some((partition, end)) = self.asked.remove(&query) else {
-            return;
+    /// Reading begins once every partition has its scan.
+    fn add_scan(
+        &mut self,
+        now: Time,
+        partition: PartitionIndex,
+        Range { start, end }: Range<Offset>,
+    ) {
+        let scan = match self.query.from {
+            BrowseFrom::Newest => Scan::backward(start, end),
+            BrowseFrom::Offset(offset) => Scan::forward(offset.max(start), end),
+            BrowseFrom::LiveTail => Scan::tail(start),
+            BrowseFrom::Earliest | BrowseFrom::TimeMs(_) => Scan::forward(start, end),
         };
-        let offset = match answer {
-            Ok(offset) => offset,
-            Err(error) => return self.fail(error.to_failure()),
-        };
-        let ends = self.ends.entry(partition).or_default();
-        match end {
-            End::Start => ends.start = Some(offset),
-            End::Finish => ends.finish = Some(offset),
+        self.scans.insert(partition, scan);
+        if self.reader.is_idle() && self.phase == Phase::FindEnds {
+            self.phase = Phase::Reading;
+            self.next_windows();
+            self.assign(now);
+            self.complete_if_done();
         }
-        if self.asked.is_empty() && self.phase == Phase::FindEnds {
-            self.begin(now);
-        }
-    }
-
-    fn begin(&mut self, now: Time) {
-        for (partition, ends) in &self.ends {
-            let (Some(start), Some(finish)) = (ends.start, ends.finish) else {
-                continue;
-            };
-            let scan = match self.query.from {
-                BrowseFrom::Newest => Scan::backward(start, finish),
-                BrowseFrom::Offset(offset) => Scan::forward(offset.max(start), finish),
-                BrowseFrom::LiveTail => Scan::tail(start),
-                BrowseFrom::Earliest | BrowseFrom::TimeMs(_) => Scan::forward(start, finish),
-            };
-            self.scans.insert(*partition, scan);
-        }
-        self.phase = Phase::Reading;
-        self.next_windows();
-        self.assign(now);
-        self.complete_if_done();
     }
 
     /// Reads every partition from where its scan stands.
     fn assign(&mut self, now: Time) {
         for (partition, scan) in &self.scans {
-            if !scan.is_at_end() {
-                let start = Start::Offset(scan.next);
-                self.consumer
-                    .assign(now, &self.query.topic, *partition, start);
-            }
+            let place = (self.query.topic.clone(), *partition);
+            self.reader.read(now, place, scan.next..scan.until);
         }
     }
 
@@ -280,14 +238,13 @@ impl Browser {
         };
         self.bytes_scanned += fetched.batches.len() as u64;
         scan.log_ends_at(fetched.high_watermark);
-        let (from, until) = (scan.next, scan.until);
         let sorted = self.query.from == BrowseFrom::Newest;
         let tail = self.query.from == BrowseFrom::LiveTail;
         let room = self.limit.saturating_sub(self.rows.len());
         let (mut found, mut scanned, mut stopped) = (Vec::new(), 0, None);
         let mut oldest_ms = i64::MAX;
         let visited = fetched.visit(MAX_DECOMPRESSED_BYTES, |record| {
-            if record.offset < from || record.offset >= until || stopped.is_some() {
+            if stopped.is_some() {
                 return;
             }
             // A forward search stops at its last row and goes on right behind it.
@@ -311,18 +268,11 @@ impl Browser {
         if stopped.is_some() {
             return self.halt(Phase::LimitReached);
         }
-        self.on_progress(now, partition);
+        self.on_progress(now);
     }
 
-    /// A partition was read further: at its end, or at the end of all windows, something new begins.
-    fn on_progress(&mut self, now: Time, partition: PartitionIndex) {
-        let Some(scan) = self.scans.get(&partition) else {
-            return;
-        };
-        if !scan.is_at_end() {
-            return;
-        }
-        self.consumer.unassign(&self.query.topic, partition);
+    /// Begins the next windows, or completes the search, when every partition is at the end of its window.
+    fn on_progress(&mut self, now: Time) {
         if self.scans.values().all(Scan::is_at_end) {
             self.show_held();
             if self.phase == Phase::Reading && self.next_windows() {
@@ -395,15 +345,13 @@ impl Browser {
 
     fn fail(&mut self, failure: Failure) {
         self.halt(Phase::Failed(failure));
-        self.consumer.unwatch_topic(&self.query.topic);
+        self.reader.consumer.unwatch_topic(&self.query.topic);
     }
 
     /// Fetches nothing more in this phase.
     fn halt(&mut self, phase: Phase) {
         self.phase = phase;
-        for partition in self.scans.keys() {
-            self.consumer.unassign(&self.query.topic, *partition);
-        }
+        self.reader.stop();
     }
 }
 

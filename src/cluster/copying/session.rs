@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use klar_base::ids::{BrokerId, Time};
 use klar_client::{
-    Admin, AdminAnswer, AdminRequest, Call, CallError, Caller, ConfigEntry, Consumer,
-    ConsumerConfig, Machine,
+    Admin, AdminAnswer, AdminRequest, Call, CallError, Caller, ConfigEntry, Machine,
 };
 use klar_inspect::{BrowseQuery, ExportEnd, ExportPlan, Failure, Isolation};
 use klar_wire::messages::metadata::{
@@ -192,10 +191,7 @@ impl Session {
             until,
             ..ExportPlan::default()
         };
-        let mut driver = self.driver();
-        let config = ConsumerConfig::new(driver.links(CLIENT_ID));
-        let mut consumer = Consumer::new(config).with_isolation(isolation);
-        let spans = find_spans(&mut driver, &mut consumer, &range).await;
+        let spans = find_spans(&mut self.driver(), CLIENT_ID, &range, isolation).await;
         spans.map_err(|failure| at(&self.end.name, failure))
     }
 

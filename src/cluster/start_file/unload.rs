@@ -4,15 +4,17 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use klar_base::ids::Offset;
-use klar_client::{Consumer, ConsumerConfig, ConsumerEvent, Fetched, Start};
+use klar_client::{Consumer, ConsumerConfig, Fetched};
 use klar_formats::FileRecord;
 use klar_inspect::{ClusterSnapshot, Failure, Place, TopicSnapshot};
-use klar_wire::records::{MAX_DECOMPRESSED_BYTES, Record};
+use klar_wire::records::MAX_DECOMPRESSED_BYTES;
 
 use super::CLIENT_ID;
 use super::plan::is_led;
 use super::records::RECORDS_BYTES;
-use crate::way::{Driver, Turn, Way};
+use crate::range_reader::{RangeEvent, RangeReader};
+use crate::transfers::reading::file_record;
+use crate::way::{Driver, Way};
 
 /// A consumer waits for ever for a partition that has lost its leader, and other errands wait for this one.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -58,74 +60,50 @@ pub async fn whole(way: &Way, topic: &str) -> Result<Unloaded, Failure> {
 }
 
 /// Reads these offsets.
-pub async fn unload(driver: Driver, spans: Vec<(Place, Span)>) -> Result<Unloaded, Failure> {
-    let mut consumer = Consumer::new(ConsumerConfig::new(driver.links(CLIENT_ID)));
-    let spans = spans.into_iter().filter(|(_, (start, end))| start < end);
-    let mut left: BTreeMap<Place, Span> = spans.collect();
-    let (mut unloaded, mut room, mut begun) = (Unloaded::new(), RECORDS_BYTES, false);
-    let turn = |consumer: &mut Consumer, now| {
-        if !std::mem::replace(&mut begun, true) {
-            for ((topic, partition), (start, _)) in &left {
-                consumer.assign(now, topic, *partition, Start::Offset(*start));
-            }
-        }
-        let mut busy = false;
-        while let Some(event) = consumer.poll_event() {
-            busy = true;
-            let (place, next) = match event {
-                ConsumerEvent::Records(fetched) => {
-                    let place = (fetched.topic.clone(), fetched.partition);
-                    let Some((_, end)) = left.get(&place) else {
-                        continue;
-                    };
-                    let into = unloaded.entry(place.clone()).or_default();
-                    if let Err(failure) = keep(&fetched, *end, &mut room, into) {
-                        return Turn::Over(Err(failure));
+pub async fn unload(mut driver: Driver, spans: Vec<(Place, Span)>) -> Result<Unloaded, Failure> {
+    let mut reader = RangeReader::new(Consumer::new(ConsumerConfig::new(driver.links(CLIENT_ID))));
+    for (place, (start, end)) in spans {
+        reader.read(driver.now(), place, start..end);
+    }
+    let read_all = async {
+        let (mut unloaded, mut room) = (Unloaded::new(), RECORDS_BYTES);
+        while !reader.is_idle() {
+            match reader.next_event(&mut driver).await {
+                RangeEvent::Chunk(chunk) => {
+                    if let Some(fetched) = chunk.records {
+                        keep(
+                            &fetched,
+                            &mut room,
+                            unloaded.entry(chunk.place).or_default(),
+                        )?;
                     }
-                    (place, fetched.next)
                 }
-                ConsumerEvent::Moved {
-                    topic,
-                    partition,
-                    to,
-                    ..
-                } => ((topic, partition), to),
-                ConsumerEvent::Failed { error, .. } => return Turn::Over(Err(error.to_failure())),
-                ConsumerEvent::Offset { .. } => continue,
-            };
-            if left.get(&place).is_some_and(|(_, end)| next >= *end) {
-                consumer.unassign(&place.0, place.1);
-                left.remove(&place);
+                RangeEvent::Failed(_, error) => return Err(error.to_failure()),
+                RangeEvent::Found(..) => {}
             }
         }
-        match (left.is_empty(), busy) {
-            (true, _) => Turn::Over(Ok(())),
-            (false, true) => Turn::Busy,
-            (false, false) => Turn::Waits,
-        }
+        Ok(unloaded)
     };
-    let read = tokio::time::timeout(PATIENCE, driver.drive(&mut consumer, turn)).await;
+    let read = tokio::time::timeout(PATIENCE, read_all).await;
     read.unwrap_or_else(|_| {
         Err(Failure {
             name: "TIMED_OUT".into(),
             what: format!("{} s were not enough for the records", PATIENCE.as_secs()),
             what_to_do: "Read fewer of each topic, or none".into(),
         })
-    })?;
-    Ok(unloaded)
+    })
 }
 
 fn keep(
     fetched: &Fetched,
-    end: Offset,
     room: &mut u64,
     into: &mut Vec<(Offset, FileRecord)>,
 ) -> Result<(), Failure> {
     let mut bytes = 0;
     let visited = fetched.visit(MAX_DECOMPRESSED_BYTES, |record| {
-        if record.offset < end && bytes <= *room {
+        if bytes <= *room {
             bytes += record.bytes as u64;
-            into.push((record.offset, line(fetched, record)));
+            into.push((record.offset, file_record(fetched.partition, record)));
         }
     });
     if let Err(error) = visited {
@@ -146,16 +124,4 @@ fn keep(
     };
     *room = left;
     Ok(())
-}
-
-fn line(fetched: &Fetched, record: &Record<'_>) -> FileRecord {
-    let owned = record.to_owned();
-    FileRecord {
-        key: owned.key,
-        value: owned.value,
-        headers: owned.headers,
-        partition: Some(fetched.partition),
-        timestamp_ms: Some(owned.timestamp_ms),
-        line: 0,
-    }
 }

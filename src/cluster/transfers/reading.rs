@@ -1,14 +1,13 @@
-//! Reads a range of a topic's records, with klar's own consumer over the wire.
+//! The records of a topic's ranges as one filtered sequence, for exports and copies.
 //!
 //! It reads a piece of each partition ahead, and `merge` puts the records in order. A piece is decompressed a few batches at a
 //! time, as its records are taken, because it may expand to thousands of times its size.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 
-use klar_base::ids::{Offset, PartitionIndex, ProducerId, Time};
-use klar_client::{
-    CallError, Consumer, ConsumerConfig, ConsumerEvent, Fetched, OffsetQuery, Record, Start,
-};
+use klar_base::ids::{Offset, PartitionIndex, ProducerId};
+use klar_client::{CallError, Consumer, ConsumerConfig, Fetched, Record, Start};
 use klar_formats::FileRecord;
 use klar_inspect::{BrowseQuery, ExportEnd, ExportPlan, Failure, Isolation};
 use klar_wire::records::batches;
@@ -16,6 +15,7 @@ use klar_wire::records::batches;
 use super::merge::Merge;
 use crate::browse::Filter;
 use crate::link::Progress;
+use crate::range_reader::{RangeChunk, RangeEvent, RangeReader};
 use crate::way::{Driver, Way};
 
 const CLIENT_ID: &str = "klar-export";
@@ -31,7 +31,7 @@ const PATIENCE_MS: i64 = 60_000;
 /// Records of a topic on their way here.
 pub struct Source {
     driver: Driver,
-    consumer: Consumer,
+    reader: RangeReader,
     filter: Filter,
     topic: String,
     spans: BTreeMap<PartitionIndex, Span>,
@@ -47,14 +47,12 @@ pub struct Source {
 }
 
 /// What is read of a partition.
+#[derive(Default)]
 struct Span {
-    next: Offset,
-    /// One past the last.
-    end: Offset,
     /// Records that the last step decompressed.
     piece: usize,
-    /// The partition's events that are not handled yet, oldest first.
-    backlog: VecDeque<ConsumerEvent>,
+    /// The partition's chunks that are not handled yet, oldest first.
+    backlog: VecDeque<RangeChunk>,
     is_paused: bool,
 }
 
@@ -66,9 +64,7 @@ impl Source {
         isolation: Isolation,
     ) -> Result<Source, Failure> {
         let mut driver = way.driver().await?.in_cluster_time();
-        let config = ConsumerConfig::new(driver.links(CLIENT_ID));
-        let mut consumer = Consumer::new(config).with_isolation(isolation);
-        let spans = find_spans(&mut driver, &mut consumer, plan).await?;
+        let spans = find_spans(&mut driver, CLIENT_ID, plan, isolation).await?;
         let filter = Filter::new(&BrowseQuery {
             filter: plan.filter.clone(),
             in_key: plan.in_key,
@@ -95,7 +91,7 @@ impl Source {
             ..ConsumerConfig::new(driver.links(client_id))
         });
         let mut source = Source {
-            consumer: consumer.with_isolation(isolation),
+            reader: RangeReader::new(consumer.with_isolation(isolation)),
             filter,
             topic: topic.to_owned(),
             producer: None,
@@ -128,19 +124,11 @@ impl Source {
     }
 
     fn begin(&mut self, partition: PartitionIndex, next: Offset, end: Offset) {
-        let now = self.driver.now();
-        let start = Start::Offset(next);
-        self.consumer.assign(now, &self.topic, partition, start);
+        let place = (self.topic.clone(), partition);
+        self.reader.read(self.driver.now(), place, next..end);
         self.merge.expect(partition);
         self.of += length(next, end);
-        let span = Span {
-            next,
-            end,
-            piece: 0,
-            backlog: VecDeque::new(),
-            is_paused: false,
-        };
-        self.spans.insert(partition, span);
+        self.spans.insert(partition, Span::default());
     }
 
     /// Waits until [`Source::next`] has a record; false when there are no more.
@@ -153,7 +141,7 @@ impl Source {
         // Whoever takes the records may have taken a while, as `klar ctl consume | less` does.
         let mut heard = self.driver.now();
         loop {
-            while let Some(event) = self.consumer.poll_event() {
+            while let Some(event) = self.reader.poll() {
                 heard = self.driver.now();
                 self.take(event)?;
             }
@@ -165,12 +153,12 @@ impl Source {
             }
             if self.merge.is_ready() {
                 // The next pieces are asked for while these records are written.
-                self.driver.carry_out(&mut self.consumer);
+                self.driver.carry_out(&mut self.reader.consumer);
                 tokio::task::yield_now().await;
                 return Ok(true);
             }
-            self.driver.next_event(&mut self.consumer).await;
-            if self.consumer.is_throttled(self.driver.now()) {
+            self.driver.next_event(&mut self.reader.consumer).await;
+            if self.reader.consumer.is_throttled(self.driver.now()) {
                 heard = self.driver.now();
             }
             let silent_ms = self.driver.now().since_us(heard) / 1000;
@@ -198,23 +186,22 @@ impl Source {
         self.deleted
     }
 
-    fn take(&mut self, mut event: ConsumerEvent) -> Result<(), Failure> {
-        let partition = match &mut event {
-            ConsumerEvent::Records(fetched) => {
-                self.drop_other_producers(fetched);
-                fetched.partition
-            }
-            ConsumerEvent::Moved { partition, .. } => *partition,
-            ConsumerEvent::Failed { error, .. } => return Err(error.to_failure()),
-            ConsumerEvent::Offset { .. } => return Ok(()),
+    fn take(&mut self, event: RangeEvent) -> Result<(), Failure> {
+        let mut chunk = match event {
+            RangeEvent::Chunk(chunk) => chunk,
+            RangeEvent::Failed(_, error) => return Err(error.to_failure()),
+            RangeEvent::Found(..) => return Ok(()),
         };
-        if let Some(span) = self.spans.get_mut(&partition) {
-            span.backlog.push_back(event);
+        if let Some(fetched) = &mut chunk.records {
+            self.drop_other_producers(fetched);
+        }
+        if let Some(span) = self.spans.get_mut(&chunk.place.1) {
+            span.backlog.push_back(chunk);
         }
         Ok(())
     }
 
-    /// Handles each partition's events until enough of its records wait in the merge.
+    /// Handles each partition's chunks until enough of its records wait in the merge.
     fn handle_backlogs(&mut self) -> Result<(), Failure> {
         let behind = self
             .spans
@@ -224,34 +211,34 @@ impl Source {
         for partition in behind {
             while let Some(span) = self.spans.get_mut(&partition)
                 && self.merge.waiting(partition) <= span.piece / 2
-                && let Some(event) = span.backlog.pop_front()
+                && let Some(chunk) = span.backlog.pop_front()
             {
-                self.handle(event)?;
+                self.handle(chunk)?;
             }
         }
         Ok(())
     }
 
-    fn handle(&mut self, event: ConsumerEvent) -> Result<(), Failure> {
-        let (partition, next) = match event {
-            ConsumerEvent::Records(fetched) => (fetched.partition, self.keep(fetched)?),
-            ConsumerEvent::Moved { partition, to, .. } => {
-                if let Some(span) = self.spans.get(&partition) {
-                    self.deleted += length(span.next, to.min(span.end));
-                }
-                (partition, to)
+    /// Handles the first batches of a chunk. The rest goes back to the backlog.
+    fn handle(&mut self, mut chunk: RangeChunk) -> Result<(), Failure> {
+        let (partition, Range { start, end }) = (chunk.place.1, chunk.offsets.clone());
+        let reached = match &mut chunk.records {
+            Some(fetched) => self.keep(fetched)?,
+            None => {
+                self.deleted += length(start, end);
+                end
             }
-            ConsumerEvent::Failed { .. } | ConsumerEvent::Offset { .. } => return Ok(()),
         };
-        let Some(span) = self.spans.get_mut(&partition) else {
-            return Ok(());
-        };
-        let next = next.min(span.end);
-        self.passed += length(span.next, next);
-        span.next = span.next.max(next);
-        if span.next == span.end {
+        self.passed += length(start, reached);
+        if reached < end {
+            chunk.offsets.start = reached;
+            self.spans
+                .entry(partition)
+                .or_default()
+                .backlog
+                .push_front(chunk);
+        } else if chunk.is_last {
             self.spans.remove(&partition);
-            self.consumer.unassign(&self.topic, partition);
             self.merge.finish(partition);
         }
         Ok(())
@@ -275,20 +262,13 @@ impl Source {
         fetched.batches = own.into();
     }
 
-    /// Keeps what is asked for of the next batches of a piece, and returns the offset after them. The rest of the piece
-    /// goes back to the backlog.
-    fn keep(&mut self, mut fetched: Fetched) -> Result<Offset, Failure> {
+    /// Passes the matching records of the next batches to the merge, and returns the offset after those batches.
+    fn keep(&mut self, fetched: &mut Fetched) -> Result<Offset, Failure> {
         let partition = fetched.partition;
-        let Some(span) = self.spans.get_mut(&partition) else {
-            return Ok(fetched.next);
-        };
-        let range = span.next..span.end;
-        // A batch beyond the range is not opened, so one that cannot be read can be left out.
-        fetched.next = fetched.next.min(range.end);
         let (mut found, mut unread) = (Vec::new(), fetched.from);
         let visited = fetched.visit_next(self.step_bytes, |record| {
             unread = record.offset + 1;
-            if range.contains(&record.offset) && self.filter.matches(record) {
+            if self.filter.matches(record) {
                 found.push((record.offset, file_record(partition, record)));
             }
         });
@@ -301,13 +281,9 @@ impl Source {
             what_to_do: "Leave them out: export what is before them, then what is after them"
                 .into(),
         })?;
-        span.piece = found.len();
+        self.spans.entry(partition).or_default().piece = found.len();
         self.merge.add(partition, found);
-        let reached = fetched.from;
-        if reached < fetched.next {
-            span.backlog.push_front(ConsumerEvent::Records(fetched));
-        }
-        Ok(reached)
+        Ok(fetched.from)
     }
 
     /// Reads on where half of the last piece is used up, so that little waits here.
@@ -317,7 +293,7 @@ impl Source {
                 self.merge.waiting(*partition) > span.piece / 2 || !span.backlog.is_empty();
             if is_full != span.is_paused {
                 span.is_paused = is_full;
-                self.consumer.pause(&self.topic, *partition, is_full);
+                self.reader.consumer.pause(&self.topic, *partition, is_full);
             }
         }
     }
@@ -342,76 +318,49 @@ pub type Spans = BTreeMap<PartitionIndex, (Offset, Offset)>;
 /// The first offset and the one after the last, of each partition.
 pub async fn find_spans(
     driver: &mut Driver,
-    consumer: &mut Consumer,
+    client_id: &str,
     plan: &ExportPlan,
+    isolation: Isolation,
 ) -> Result<Spans, Failure> {
-    let mut asked = BTreeMap::new();
-    let mut spans = Spans::new();
-    // One answer says whether there is such a topic, and by then its partitions are known.
-    let first = plan.partition.unwrap_or(PartitionIndex(0));
-    ask(driver.now(), consumer, plan, first, &mut asked);
-    while !asked.is_empty() {
-        while let Some(event) = consumer.poll_event() {
-            let ConsumerEvent::Offset { query, answer, .. } = event else {
-                continue;
-            };
-            let Some((partition, is_end)) = asked.remove(&query) else {
-                continue;
-            };
-            let offset = answer.map_err(|error| no_offset(plan, partition, &error))?;
-            let span = spans.entry(partition);
-            let span = span.or_insert((Offset(0), Offset(i64::MAX)));
-            if is_end {
-                span.1 = span.1.min(offset)
-            } else {
-                span.0 = span.0.max(offset)
-            }
-        }
-        let is_first = asked.is_empty() && spans.len() == 1 && plan.partition.is_none();
-        if is_first {
-            let topic = consumer.cluster().topics.get(&plan.topic);
-            let count = topic.map_or(0, |topic| topic.partitions.len());
-            for partition in (1..).take(count.saturating_sub(1)).map(PartitionIndex) {
-                ask(driver.now(), consumer, plan, partition, &mut asked);
-            }
-            if asked.is_empty() {
-                break;
-            }
-        }
-        if !asked.is_empty() {
-            driver.next_event(consumer).await;
-        }
-    }
-    for (start, end) in spans.values_mut() {
-        if let ExportEnd::Offset(from) = plan.from {
-            *start = from.max(*start);
-        }
-        if let ExportEnd::Offset(until) = plan.until {
-            *end = until.min(*end);
-        }
-    }
-    Ok(spans)
-}
-
-/// Asks for both ends of a partition; whether an answer is about the second one is kept with its question.
-fn ask(
-    now: Time,
-    consumer: &mut Consumer,
-    plan: &ExportPlan,
-    partition: PartitionIndex,
-    asked: &mut BTreeMap<OffsetQuery, (PartitionIndex, bool)>,
-) {
-    let at = |end: ExportEnd, log: Start| match end {
+    let consumer = Consumer::new(ConsumerConfig::new(driver.links(client_id)));
+    let mut reader = RangeReader::new(consumer.with_isolation(isolation));
+    let position = |end: ExportEnd, log: Start| match end {
         ExportEnd::TimeMs(ms) => Start::TimeMs(ms),
         ExportEnd::Log | ExportEnd::Offset(_) => log,
     };
-    for (at, is_end) in [
-        (at(plan.from, Start::Earliest), false),
-        (at(plan.until, Start::Latest), true),
-    ] {
-        let query = consumer.ask_offset(now, &plan.topic, partition, at);
-        asked.insert(query, (partition, is_end));
+    let positions = position(plan.from, Start::Earliest)..position(plan.until, Start::Latest);
+    let look_up = |reader: &mut RangeReader, now, partition| {
+        reader.look_up(now, (plan.topic.clone(), partition), positions.clone());
+    };
+    // One answer says whether there is such a topic, and by then its partitions are known.
+    look_up(
+        &mut reader,
+        driver.now(),
+        plan.partition.unwrap_or_default(),
+    );
+    let mut spans = Spans::new();
+    while !reader.is_idle() {
+        let (partition, mut offsets) = match reader.next_event(driver).await {
+            RangeEvent::Found(partition, offsets) => (partition, offsets),
+            RangeEvent::Failed(partition, error) => return Err(no_offset(plan, partition, &error)),
+            RangeEvent::Chunk(_) => continue,
+        };
+        if spans.is_empty() && plan.partition.is_none() {
+            let topic = reader.consumer.cluster().topics.get(&plan.topic);
+            let count = topic.map_or(0, |topic| topic.partitions.len());
+            for other in (0..).take(count).skip(1) {
+                look_up(&mut reader, driver.now(), PartitionIndex(other));
+            }
+        }
+        if let ExportEnd::Offset(from) = plan.from {
+            offsets.start = from.max(offsets.start);
+        }
+        if let ExportEnd::Offset(until) = plan.until {
+            offsets.end = until.min(offsets.end);
+        }
+        spans.insert(partition, (offsets.start.max(Offset::ZERO), offsets.end));
     }
+    Ok(spans)
 }
 
 fn no_offset(plan: &ExportPlan, partition: PartitionIndex, error: &CallError) -> Failure {
@@ -430,7 +379,7 @@ pub fn length(from: Offset, to: Offset) -> u64 {
     u64::try_from(to - from).unwrap_or(0)
 }
 
-fn file_record(partition: PartitionIndex, record: &Record<'_>) -> FileRecord {
+pub fn file_record(partition: PartitionIndex, record: &Record<'_>) -> FileRecord {
     let owned = record.to_owned();
     FileRecord {
         key: owned.key,

@@ -1,0 +1,206 @@
+//! Reads ranges of offsets from partitions, with klar's own consumer.
+//!
+//! Browsing, exports, start files and copies all read through [`RangeReader`]. It finds where ranges begin and end, fetches
+//! nothing beyond their ends, and returns no offset twice. Its owner drives the consumer, from a loop or with `next_event`.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use klar_base::ids::{Offset, PartitionIndex, Time};
+use klar_client::{CallError, Consumer, ConsumerEvent, Fetched, OffsetQuery, Start};
+use klar_inspect::Place;
+
+use super::way::Driver;
+
+pub struct RangeReader {
+    pub consumer: Consumer,
+    /// The offsets that are still to be fetched. A partition is removed at the end of its range.
+    remaining: BTreeMap<Place, Range<Offset>>,
+    lookups: BTreeMap<Place, RangeLookup>,
+}
+
+/// The two ListOffsets queries for one partition.
+struct RangeLookup {
+    start_query: OffsetQuery,
+    start: Option<Offset>,
+    end: Option<Offset>,
+}
+
+pub enum RangeEvent {
+    /// The result of [`RangeReader::look_up`]. The range is empty if it ends before it starts.
+    Found(PartitionIndex, Range<Offset>),
+    Chunk(RangeChunk),
+    /// A lookup or a fetch has failed for good.
+    Failed(PartitionIndex, CallError),
+}
+
+/// The next part of a partition's range. The chunks of a range follow each other without gaps.
+pub struct RangeChunk {
+    pub place: Place,
+    pub offsets: Range<Offset>,
+    /// The batches, limited to `offsets`. `None` means that the records were deleted before they could be read.
+    pub records: Option<Fetched>,
+    pub is_last: bool,
+}
+
+impl RangeReader {
+    pub fn new(consumer: Consumer) -> RangeReader {
+        RangeReader {
+            consumer,
+            remaining: BTreeMap::new(),
+            lookups: BTreeMap::new(),
+        }
+    }
+
+    /// Asks the partition's leader for the offsets of two positions.
+    pub fn look_up(&mut self, now: Time, place: Place, positions: Range<Start>) {
+        let (topic, partition) = (&place.0, place.1);
+        let lookup = RangeLookup {
+            start_query: self
+                .consumer
+                .ask_offset(now, topic, partition, positions.start),
+            start: None,
+            end: None,
+        };
+        self.consumer
+            .ask_offset(now, topic, partition, positions.end);
+        self.lookups.insert(place, lookup);
+    }
+
+    /// Starts to read a range, in place of any earlier range of that partition. An empty range is ignored.
+    pub fn read(&mut self, now: Time, place: Place, offsets: Range<Offset>) {
+        if !offsets.is_empty() {
+            let start = Start::Offset(offsets.start);
+            self.consumer.assign(now, &place.0, place.1, start);
+            self.remaining.insert(place, offsets);
+        }
+    }
+
+    /// Stops reading all ranges, and drops the records that were fetched but not yet returned.
+    pub fn stop(&mut self) {
+        for (topic, partition) in std::mem::take(&mut self.remaining).into_keys() {
+            self.consumer.unassign(&topic, partition);
+        }
+    }
+
+    /// Whether every lookup and every range has come to its end.
+    pub fn is_idle(&self) -> bool {
+        self.lookups.is_empty() && self.remaining.is_empty()
+    }
+
+    /// Returns the next event. Taking a chunk lets the consumer fetch the one after it.
+    pub fn poll(&mut self) -> Option<RangeEvent> {
+        loop {
+            let event = match self.consumer.poll_event()? {
+                ConsumerEvent::Offset {
+                    query,
+                    topic,
+                    partition,
+                    answer,
+                } => match answer {
+                    Ok(offset) => self.on_offset((topic, partition), query, offset),
+                    Err(error) => Some(RangeEvent::Failed(partition, error)),
+                },
+                ConsumerEvent::Records(fetched) => {
+                    let place = (fetched.topic.clone(), fetched.partition);
+                    self.advance(place, fetched.next, Some(fetched))
+                }
+                ConsumerEvent::Moved {
+                    topic,
+                    partition,
+                    to,
+                    ..
+                } => self.advance((topic, partition), to, None),
+                ConsumerEvent::Failed {
+                    partition, error, ..
+                } => Some(RangeEvent::Failed(partition, error)),
+            };
+            if event.is_some() {
+                return event;
+            }
+        }
+    }
+
+    /// Drives the consumer until there is an event. The reader must not be idle.
+    pub async fn next_event(&mut self, driver: &mut Driver) -> RangeEvent {
+        loop {
+            if let Some(event) = self.poll() {
+                return event;
+            }
+            driver.next_event(&mut self.consumer).await;
+        }
+    }
+
+    fn on_offset(
+        &mut self,
+        place: Place,
+        query: OffsetQuery,
+        offset: Offset,
+    ) -> Option<RangeEvent> {
+        let lookup = self.lookups.get_mut(&place)?;
+        if query == lookup.start_query {
+            lookup.start = Some(offset);
+        } else {
+            lookup.end = Some(offset);
+        }
+        let offsets = lookup.start?..lookup.end?;
+        self.lookups.remove(&place);
+        Some(RangeEvent::Found(place.1, offsets))
+    }
+
+    fn advance(
+        &mut self,
+        place: Place,
+        to: Offset,
+        mut records: Option<Fetched>,
+    ) -> Option<RangeEvent> {
+        let remaining = self.remaining.get_mut(&place)?;
+        // After a truncation the consumer starts again at the log start, below what was already returned.
+        let offsets = remaining.start..to.clamp(remaining.start, remaining.end);
+        remaining.start = offsets.end;
+        let is_last = remaining.is_empty();
+        if is_last {
+            self.remaining.remove(&place);
+            self.consumer.unassign(&place.0, place.1);
+        }
+        if let Some(fetched) = &mut records {
+            // A batch outside the range is never opened, so a user can read around a corrupt one.
+            (fetched.from, fetched.next) = (offsets.start, offsets.end);
+        }
+        Some(RangeEvent::Chunk(RangeChunk {
+            place,
+            offsets,
+            records,
+            is_last,
+        }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use klar_client::{ConsumerConfig, LinksConfig};
+
+    use super::*;
+
+    #[test]
+    fn chunks_cover_a_range_once_wherever_the_consumer_moves() {
+        let links = LinksConfig::new("127.0.0.1", 9092, "test");
+        let mut reader = RangeReader::new(Consumer::new(ConsumerConfig::new(links)));
+        let place = ("orders".to_owned(), PartitionIndex(0));
+        reader.read(Time(0), place.clone(), Offset(10)..Offset(10));
+        assert!(reader.is_idle());
+        reader.read(Time(0), place.clone(), Offset(10)..Offset(20));
+        for (to, start, end, is_last) in
+            [(14, 10, 14, false), (3, 14, 14, false), (25, 14, 20, true)]
+        {
+            let Some(RangeEvent::Chunk(chunk)) = reader.advance(place.clone(), Offset(to), None)
+            else {
+                panic!("no chunk up to {to}");
+            };
+            assert_eq!(chunk.offsets, Offset(start)..Offset(end));
+            assert_eq!((chunk.is_last, reader.is_idle()), (is_last, is_last));
+        }
+        assert_eq!(reader.consumer.progress(&place.0, place.1), None);
+        assert!(reader.advance(place, Offset(30), None).is_none());
+    }
+}
