@@ -7,6 +7,8 @@
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 
 mod admin;
+#[doc(hidden)]
+pub mod admin_requests;
 mod cluster_view;
 mod consumer;
 mod failure;
@@ -25,7 +27,7 @@ pub use admin::{
     Placement, TransactionAdmin,
 };
 #[doc(hidden)]
-pub use admin::{Call, Caller, TOPIC_RESOURCE};
+pub use admin::{Call, Caller, GroupChange};
 pub use cluster_view::{ClusterView, PartitionView, TopicView};
 #[doc(hidden)]
 pub use consumer::aborted;

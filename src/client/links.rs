@@ -85,6 +85,7 @@ pub(super) struct Links {
     next_link: u32,
     next_correlation: i32,
     next_bootstrap: usize,
+    next_lookup: usize,
     last_tick: Time,
 }
 
@@ -155,6 +156,7 @@ impl Links {
             next_link: 0,
             next_correlation: 0,
             next_bootstrap: 0,
+            next_lookup: 0,
             last_tick: Time(i64::MIN),
         }
     }
@@ -273,6 +275,18 @@ impl Links {
             .chain(refresh)
             .filter(|at| *at > self.last_tick)
             .min()
+    }
+
+    /// Returns the bootstrap addresses in turn.
+    pub fn next_bootstrap_address(&mut self) -> Option<Address> {
+        let bootstrap = &self.config.bootstrap;
+        let index = self.next_lookup.checked_rem(bootstrap.len())?;
+        self.next_lookup = index + 1;
+        Some(bootstrap[index].clone())
+    }
+
+    pub fn set_bootstrap(&mut self, bootstrap: Vec<Address>) {
+        self.config.bootstrap = bootstrap;
     }
 
     /// How long an answer may take, milliseconds.

@@ -37,7 +37,7 @@ pub struct Scripted {
     producer_ids: i64,
     /// Producer id, epoch and sequence to base offset, as a broker remembers them.
     remembered: BTreeMap<(String, i32, i64, i32), i64>,
-    seen: Vec<ApiKey>,
+    pub seen: Vec<ApiKey>,
     /// The coordinator of every group there is, on broker 1.
     pub group: Group,
     /// That of every transactional id, on the same one.
@@ -177,6 +177,7 @@ impl Scripted {
             ApiKey::WriteTxnMarkers => self.write_markers(r, w, version),
             ApiKey::CreateTopics => self.create_topics(r, w, version),
             ApiKey::DeleteRecords => self.delete_records(me, r, w, version),
+            ApiKey::OffsetDelete => self.delete_offsets(r, w, version),
             other => panic!("{other:?} is not scripted"),
         }
         if self.swallow.front() == Some(&key) {
@@ -415,6 +416,27 @@ impl Scripted {
                 error_code: if exists { 36 } else { 0 },
                 ..Default::default()
             });
+        }
+        answer.encode(w, version).unwrap();
+    }
+
+    fn delete_offsets(&self, r: &mut Reader, w: &mut Writer, version: i16) {
+        let request = offset_delete::OffsetDeleteRequest::decode(r, version).unwrap();
+        let mut answer = offset_delete::OffsetDeleteResponse::default();
+        for topic in request.topics {
+            let partition = |asked: offset_delete::OffsetDeleteRequestPartition| {
+                let known = self.knows(&topic.name, asked.partition_index);
+                offset_delete::OffsetDeleteResponsePartition {
+                    partition_index: asked.partition_index,
+                    error_code: if known { 0 } else { 3 },
+                }
+            };
+            answer
+                .topics
+                .push(offset_delete::OffsetDeleteResponseTopic {
+                    partitions: topic.partitions.into_iter().map(partition).collect(),
+                    name: topic.name.clone(),
+                });
         }
         answer.encode(w, version).unwrap();
     }

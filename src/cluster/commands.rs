@@ -116,7 +116,7 @@ impl Commands {
         self.producing.know_brokers(bootstrap.clone());
         self.consuming.know_brokers(bootstrap.clone());
         if let Some(groups) = &mut self.groups {
-            groups.know_brokers(links(&bootstrap, "klar-groups"));
+            groups.admin.set_bootstrap(bootstrap.clone());
         }
         self.bootstrap = bootstrap;
     }

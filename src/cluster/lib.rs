@@ -45,6 +45,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+#[doc(hidden)]
+pub use admin::connection::{AdminConnection, CallTimeout};
 pub use embedded::{ClusterError, TIME_LIMIT, TopicRecord};
 use klar_inspect::Durability;
 pub use link::ClusterLink;
@@ -60,8 +62,6 @@ pub use start::StartError;
 pub use start_file::StartFile;
 #[doc(hidden)]
 pub use transfers::{FileCheck, OpenFile, TopicLimits};
-#[doc(hidden)]
-pub use way::{Driver, Turn};
 
 /// Brokers one cluster may have.
 pub const MAX_BROKERS: u32 = 10;

@@ -4,10 +4,9 @@
 //! command does not compile until something runs it.
 
 use klar_base::ids::BrokerId;
-use klar_client::{AbortRequest, AdminRequest};
+use klar_client::{AbortRequest, AdminRequest, GroupChange};
 use klar_inspect::{Command, Isolation};
 
-use super::admin::group_admin::Change;
 use super::admin::groups::GroupCommand;
 use super::admin::placing::Placing;
 use super::admin::topics::TopicCommand;
@@ -74,9 +73,9 @@ pub fn route(command: Command) -> RoutedCommand {
         C::CancelMove { topic, partition } => placement(Placing::cancel(topic, partition)),
         C::ListMoves => placement(Placing::ListMoves),
 
-        C::CommitOffsets { group, offsets } => groups(GroupCommand::Change(group, Change::Commit(offsets))),
-        C::DeleteOffsets { group, partitions } => groups(GroupCommand::Change(group, Change::Forget(partitions))),
-        C::DeleteGroup { group } => groups(GroupCommand::Change(group, Change::Delete)),
+        C::CommitOffsets { group, offsets } => groups(GroupCommand::Change(group, GroupChange::CommitOffsets(offsets))),
+        C::DeleteOffsets { group, partitions } => groups(GroupCommand::Change(group, GroupChange::DeleteOffsets(partitions))),
+        C::DeleteGroup { group } => groups(GroupCommand::Change(group, GroupChange::DeleteGroup)),
         C::FindOffsets { time_ms, partitions } => groups(GroupCommand::FindOffsets { time_ms, partitions }),
 
         C::AbortTransaction { transactional_id } => abort(AbortRequest::OfId(transactional_id)),

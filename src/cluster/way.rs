@@ -213,6 +213,20 @@ impl Driver {
         }
     }
 
+    /// Drives a client until it has a result.
+    pub async fn until<M: Machine, T>(
+        &mut self,
+        machine: &mut M,
+        poll: impl Fn(&mut M) -> Option<T>,
+    ) -> T {
+        loop {
+            if let Some(result) = poll(machine) {
+                return result;
+            }
+            self.next_event(machine).await;
+        }
+    }
+
     /// Lets a client do everything it can do now, and waits until something happens to it or is due, at most [`LOOK`]. It
     /// may be dropped before.
     pub async fn next_event(&mut self, machine: &mut impl Machine) {

@@ -38,12 +38,15 @@ async fn print_brokers(arguments: ApiVersionsArguments) -> Result<(), ToolError>
     let mut connection = ToolConnection::new(&arguments.bootstrap_server, config, API_TIMEOUT)?;
     // Kafka's does not wait for a broker to start either.
     connection.dial().await?;
-    for broker in connection.metadata(false).await?.brokers {
+    for broker in connection.admin.metadata(Some(&[])).await?.brokers {
         let id = broker.node_id;
         let request = ApiVersionsRequest::default();
         let call = Call::new(ApiKey::ApiVersions, move |w, v| request.encode(w, v));
         let call = call.to(BrokerId(id)).up_to_version(0);
-        let response = connection.call(call, ApiVersionsResponse::decode).await?;
+        let response = connection
+            .admin
+            .call(call, ApiVersionsResponse::decode)
+            .await?;
         let address = Address {
             host: one_line(&broker.host).into_owned(),
             port: u16::try_from(broker.port).unwrap_or_default(),

@@ -5,10 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use klar_access::Access;
-use klar_client::{Admin, AdminRequest, Call, CallError, Caller};
-use klar_cluster::{Driver, Turn};
-use klar_wire::messages::metadata::{MetadataRequest, MetadataResponse};
-use klar_wire::{ApiKey, DecodeError, Reader};
+use klar_cluster::{AdminConnection, CallTimeout};
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -21,8 +18,7 @@ const CLIENT_ID: &str = "klar-tools";
 
 pub struct ToolConnection {
     access: Access,
-    driver: Driver,
-    caller: Caller,
+    pub admin: AdminConnection,
     timeout: Duration,
     deadline: Instant,
 }
@@ -44,13 +40,17 @@ impl ToolConnection {
         timeout: Duration,
     ) -> Result<ToolConnection, ToolError> {
         let access = Access::open(Some(bootstrap), config)?;
-        let driver = Driver::to(access.clone());
+        let now = Instant::now();
+        let call_timeout = CallTimeout {
+            duration: timeout,
+            shared_since: Some(now),
+            hint: "check that the brokers' advertised addresses can be reached from here",
+        };
         Ok(ToolConnection {
+            admin: AdminConnection::new(&access, CLIENT_ID, call_timeout),
             access,
-            caller: Caller::new(driver.links(CLIENT_ID)),
-            driver,
             timeout,
-            deadline: Instant::now() + timeout,
+            deadline: now + timeout,
         })
     }
 
@@ -88,44 +88,6 @@ impl ToolConnection {
     pub async fn pause(&self) -> bool {
         sleep(RETRY_PAUSE).await;
         Instant::now() + RETRY_PAUSE < self.deadline
-    }
-
-    pub async fn call<T>(
-        &mut self,
-        call: Call,
-        decode: fn(&mut Reader, i16) -> Result<T, DecodeError>,
-    ) -> Result<T, CallError> {
-        self.caller.call(call);
-        while Instant::now() < self.deadline {
-            self.driver.next_event(&mut self.caller).await;
-            if let Some(reply) = self.caller.poll_reply() {
-                let (mut reader, version) = reply?;
-                let response = decode(&mut reader, version);
-                return response.map_err(|error| CallError::Malformed(error.to_string()));
-            }
-        }
-        Err(CallError::TimedOut {
-            waited_ms: self.timeout.as_millis() as i64,
-            last: "check that the brokers' advertised addresses can be reached from here".into(),
-        })
-    }
-
-    /// The brokers, and all topics if `with_topics`.
-    pub async fn metadata(&mut self, with_topics: bool) -> Result<MetadataResponse, CallError> {
-        let request = MetadataRequest {
-            topics: (!with_topics).then(Vec::new),
-            ..MetadataRequest::default()
-        };
-        let call = Call::new(ApiKey::Metadata, move |w, v| request.encode(w, v));
-        self.call(call, MetadataResponse::decode).await
-    }
-
-    pub async fn administer(&self, request: AdminRequest) -> Result<(), CallError> {
-        let driver = Driver::to(self.access.clone());
-        let mut admin = Admin::new(driver.links(CLIENT_ID));
-        admin.request(driver.now(), request);
-        let turn = |admin: &mut Admin, _| admin.poll_answer().map_or(Turn::Waits, Turn::Over);
-        driver.drive(&mut admin, turn).await.1.map(drop)
     }
 }
 

@@ -45,9 +45,9 @@ async fn wait_for_brokers(arguments: KafkaReadyArguments) -> Result<(), ToolErro
     let mut connection = ToolConnection::new(&arguments.bootstrap, config, timeout)?;
     connection.wait_for_broker().await?;
     let expected = arguments.expected_brokers;
-    let mut found = connection.metadata(false).await?.brokers.len();
+    let mut found = connection.admin.metadata(Some(&[])).await?.brokers.len();
     while found < expected && connection.pause().await {
-        match connection.metadata(false).await {
+        match connection.admin.metadata(Some(&[])).await {
             Ok(metadata) => found = metadata.brokers.len(),
             Err(_) => break,
         }

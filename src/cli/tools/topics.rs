@@ -7,11 +7,10 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{ArgGroup, Parser};
-use klar_client::{AdminRequest, Call, CallError, TOPIC_RESOURCE};
+use klar_client::admin_requests::{self, DEFAULT_CONFIG, TOPIC_RESOURCE};
+use klar_client::{AdminRequest, Call, CallError};
 use klar_inspect::one_line;
-use klar_wire::messages::describe_configs::{
-    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
-};
+use klar_wire::messages::describe_configs::DescribeConfigsResponse;
 use klar_wire::messages::describe_topic_partitions::{
     DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
     DescribeTopicPartitionsResponsePartition as DescribedPartition,
@@ -25,8 +24,6 @@ use super::{ToolError, parse_or_exit};
 use crate::cli::options::setting;
 use crate::cli::print::print_line;
 
-/// The source of a configuration that nobody has set.
-const DEFAULT_CONFIG: i8 = 5;
 /// Partitions of one topic that are described.
 const MAX_PARTITIONS: usize = 1_000_000;
 const COLLISION_WARNING: &str = "WARNING: Due to limitations in metric names, topics with a period ('.') or underscore \
@@ -92,7 +89,7 @@ async fn execute(arguments: TopicsArguments) -> Result<(), ToolError> {
     let config = arguments.command_config.as_deref();
     let mut connection = ToolConnection::new(&arguments.bootstrap_server, config, API_TIMEOUT)?;
     if arguments.create {
-        return create(&connection, arguments).await;
+        return create(&mut connection, arguments).await;
     }
     let names = matching_topics(&mut connection, &arguments).await?;
     if names.is_empty() {
@@ -114,7 +111,10 @@ async fn execute(arguments: TopicsArguments) -> Result<(), ToolError> {
     Ok(())
 }
 
-async fn create(connection: &ToolConnection, arguments: TopicsArguments) -> Result<(), ToolError> {
+async fn create(
+    connection: &mut ToolConnection,
+    arguments: TopicsArguments,
+) -> Result<(), ToolError> {
     let name = arguments.topic.unwrap_or_default();
     if name.contains(['.', '_']) {
         print_line(COLLISION_WARNING)?;
@@ -136,8 +136,8 @@ async fn create(connection: &ToolConnection, arguments: TopicsArguments) -> Resu
         configs: arguments.config.into_iter().map(trimmed).collect(),
     };
     let exists = ErrorCode::TopicAlreadyExists.code();
-    match connection.administer(request).await {
-        Ok(()) => Ok(print_line(&format!("Created topic {name}."))?),
+    match connection.admin.request(request).await {
+        Ok(_) => Ok(print_line(&format!("Created topic {name}."))?),
         Err(CallError::Broker { code, .. }) if code == exists && arguments.if_not_exists => Ok(()),
         Err(error) => Err(error.into()),
     }
@@ -149,7 +149,7 @@ async fn matching_topics(
 ) -> Result<Vec<String>, ToolError> {
     let pattern = topic_pattern(arguments.topic.as_deref().unwrap_or(".*"))?;
     connection.wait_for_broker().await?;
-    let topics = connection.metadata(true).await?.topics.into_iter();
+    let topics = connection.admin.metadata(None).await?.topics.into_iter();
     let topics = topics.filter(|topic| !(topic.is_internal && arguments.exclude_internal));
     let names = topics.filter_map(|topic| topic.name);
     let mut names: Vec<String> = names.filter(|name| pattern.is_match(name)).collect();
@@ -196,7 +196,9 @@ async fn partitions_of(
         };
         let key = ApiKey::DescribeTopicPartitions;
         let call = Call::new(key, move |w, v| request.encode(w, v));
-        let page = connection.call(call, DescribeTopicPartitionsResponse::decode);
+        let page = connection
+            .admin
+            .call(call, DescribeTopicPartitionsResponse::decode);
         let page = page.await?;
         for topic in page.topics {
             if topic.error_code != 0 {
@@ -217,16 +219,9 @@ async fn partitions_of(
 
 /// `key=value` for each configuration that is set for the topic or for its broker.
 async fn configs_of(connection: &mut ToolConnection, name: &str) -> Result<Vec<String>, CallError> {
-    let request = DescribeConfigsRequest {
-        resources: vec![DescribeConfigsResource {
-            resource_type: TOPIC_RESOURCE,
-            resource_name: name.into(),
-            configuration_keys: None,
-        }],
-        ..DescribeConfigsRequest::default()
-    };
+    let request = admin_requests::describe_configs(TOPIC_RESOURCE, [name.to_owned()]);
     let call = Call::new(ApiKey::DescribeConfigs, move |w, v| request.encode(w, v));
-    let response = connection.call(call, DescribeConfigsResponse::decode);
+    let response = connection.admin.call(call, DescribeConfigsResponse::decode);
     let mut configs = Vec::new();
     for result in response.await?.results {
         if result.error_code != 0 {

@@ -1,11 +1,12 @@
-//! The admin client: creates, changes, empties and deletes topics, reads their configuration, and requests reassignments
-//! and leader elections.
+//! The admin client: creates, changes, empties and deletes topics, reads their configuration, requests reassignments
+//! and leader elections, and changes consumer groups.
 //!
 //! Every request ends in exactly one answer. The client retries temporary errors until its timeout. It also resends a
 //! request whose answer was lost, so a topic that the first attempt created is reported as existing, as in Kafka's own
 //! admin client.
 
 mod caller;
+mod groups;
 mod placement;
 mod requests;
 mod transactions;
@@ -13,14 +14,15 @@ mod transactions;
 use std::collections::{BTreeMap, VecDeque};
 
 pub use caller::{Call, Caller};
+pub use groups::GroupChange;
 use klar_base::ids::{Offset, PartitionIndex, Time};
 pub use placement::{Placed, Placement};
-pub use requests::TOPIC_RESOURCE;
 pub use transactions::{AbortAnswer, AbortRequest, TransactionAdmin};
 
+use self::groups::{GroupStep, GroupTask};
 use super::links::{Answer, Links, Ticket};
 use super::machine::OverLinks;
-use super::{CallError, ClusterView, LinksConfig};
+use super::{Address, CallError, ClusterView, LinksConfig};
 
 /// How long a request is tried, milliseconds.
 const PATIENCE_MS: i64 = 15_000;
@@ -105,8 +107,17 @@ pub struct Admin {
     last_step: Time,
 }
 
+/// What an operation does. Group changes are not variants of [`AdminRequest`], because that enum is released and exhaustive.
+#[derive(Clone)]
+enum AdminTask {
+    Request(AdminRequest),
+    Group(GroupTask),
+}
+
 struct Operation {
-    request: AdminRequest,
+    task: AdminTask,
+    /// How far the current attempt of a group change has come; `None` before an attempt.
+    group_step: Option<GroupStep>,
     since: Time,
     not_before: Option<Time>,
     last_error: String,
@@ -131,7 +142,6 @@ impl Admin {
 
     /// Has something done; the answer comes with [`poll_answer`](Self::poll_answer).
     pub fn request(&mut self, now: Time, request: AdminRequest) -> OperationId {
-        let id = OperationId(self.number());
         let before = match &request {
             AdminRequest::DeleteRecords { topic, before } => {
                 self.links.want_topic(now, topic);
@@ -145,8 +155,31 @@ impl Admin {
             }
             _ => None,
         };
+        self.start(now, AdminTask::Request(request), before)
+    }
+
+    /// Changes a group at its coordinator. The result comes with [`poll_answer`](Self::poll_answer).
+    #[doc(hidden)]
+    pub fn change_group(&mut self, now: Time, group: String, change: GroupChange) -> OperationId {
+        self.start(now, AdminTask::Group(GroupTask { group, change }), None)
+    }
+
+    /// Replaces the addresses that new connections fall back on.
+    #[doc(hidden)]
+    pub fn set_bootstrap(&mut self, bootstrap: Vec<Address>) {
+        self.links.set_bootstrap(bootstrap);
+    }
+
+    fn start(
+        &mut self,
+        now: Time,
+        task: AdminTask,
+        before: Option<Vec<(PartitionIndex, Offset)>>,
+    ) -> OperationId {
+        let id = OperationId(self.number());
         let operation = Operation {
-            request,
+            task,
+            group_step: None,
             since: now,
             not_before: None,
             last_error: String::new(),
@@ -177,8 +210,8 @@ impl Admin {
         let Some(operation) = self.operations.remove(&id) else {
             return;
         };
-        if let Some(topic) = operation.request.leaders_topic() {
-            let still = |o: &Operation| o.request.leaders_topic() == Some(topic);
+        if let Some(topic) = operation.task.leaders_topic() {
+            let still = |o: &Operation| o.task.leaders_topic() == Some(topic);
             if !self.operations.values().any(still) {
                 self.links.forget_topic(topic);
             }
@@ -189,6 +222,7 @@ impl Admin {
     fn try_again(&mut self, now: Time, id: OperationId, why: &str) {
         if let Some(operation) = self.operations.get_mut(&id) {
             why.clone_into(&mut operation.last_error);
+            operation.group_step = None;
             operation.not_before = Some(now.plus_ms(requests::RETRY_PAUSE_MS));
         }
         self.links.refresh_soon(now);
@@ -207,7 +241,7 @@ impl Admin {
             let waited_ms = (now.since_us(operation.since) / 1000) as i64;
             if waited_ms >= PATIENCE_MS {
                 over.push((*id, CallError::timed_out(waited_ms, &operation.last_error)));
-            } else if let Some(topic) = operation.request.leaders_topic()
+            } else if let Some(topic) = operation.task.leaders_topic()
                 && let Some(topic) = self.links.cluster.topics.get(topic)
                 && topic.error != 0
                 && waited_ms >= UNKNOWN_TOPIC_PATIENCE_MS
@@ -221,13 +255,13 @@ impl Admin {
     }
 }
 
-impl AdminRequest {
+impl AdminTask {
     /// The topic whose leaders must be known.
     fn leaders_topic(&self) -> Option<&str> {
         match self {
-            AdminRequest::DeleteRecords { topic, .. } | AdminRequest::EmptyTopic { topic } => {
-                Some(topic)
-            }
+            AdminTask::Request(
+                AdminRequest::DeleteRecords { topic, .. } | AdminRequest::EmptyTopic { topic },
+            ) => Some(topic),
             _ => None,
         }
     }
@@ -261,7 +295,9 @@ impl OverLinks for Admin {
         };
         let ready: Vec<OperationId> = self.operations.iter().filter_map(ready).collect();
         for id in ready {
-            self.send(now, id);
+            if !self.is_queued(id) {
+                self.send(now, id);
+            }
         }
     }
 

@@ -11,11 +11,12 @@ use klar_wire::messages::elect_leaders::{
 use klar_wire::messages::list_partition_reassignments::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
 };
-use klar_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
+use klar_wire::messages::metadata::MetadataResponse;
 use klar_wire::messages::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 use klar_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, Writer};
 
 use super::{AdminAnswer, Verdict};
+use crate::admin_requests::metadata;
 use crate::links::Answer;
 
 /// Milliseconds the controller may take to answer.
@@ -76,16 +77,8 @@ impl Placement {
     pub(super) fn encode(&self, writer: &mut Writer, version: i16) -> Result<(), EncodeError> {
         match self {
             Placement::Describe { topic } => {
-                let named = |name: &String| MetadataRequestTopic {
-                    name: Some(name.clone()),
-                    ..MetadataRequestTopic::default()
-                };
-                MetadataRequest {
-                    topics: topic.as_ref().map(|name| vec![named(name)]),
-                    allow_auto_topic_creation: false,
-                    ..MetadataRequest::default()
-                }
-                .encode(writer, version)
+                let topics = topic.as_deref().map(|name| [name]);
+                metadata(topics.as_ref().map(|topics| &topics[..])).encode(writer, version)
             }
             Placement::Reassign {
                 topic,

@@ -6,25 +6,24 @@ use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
 use klar_wire::messages::create_partitions::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic,
 };
-use klar_wire::messages::create_topics::{
-    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse,
-};
+use klar_wire::messages::create_topics::{CreateTopicsRequest, CreateTopicsResponse};
 use klar_wire::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsResponse, DeleteRecordsTopic,
 };
 use klar_wire::messages::delete_topics::{
     DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
 };
-use klar_wire::messages::describe_configs::{
-    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
-};
+use klar_wire::messages::describe_configs::DescribeConfigsResponse;
 use klar_wire::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
 };
 use klar_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, Writer};
 
-use super::{Admin, AdminAnswer, AdminRequest, ConfigEntry, OperationId, Verdict};
+use super::{Admin, AdminAnswer, AdminRequest, AdminTask, ConfigEntry, OperationId, Verdict};
+use crate::admin_requests::{
+    BROKER_RESOURCE, SET_FOR_TOPIC, TOPIC_RESOURCE, create_topic, describe_configs,
+};
 use crate::links::{Answer, Ticket};
 use crate::{CallError, LinkId};
 
@@ -32,38 +31,40 @@ use crate::{CallError, LinkId};
 pub(super) const RETRY_PAUSE_MS: i64 = 100;
 /// First version of DeleteTopics that may name topics by id.
 const FIRST_VERSION_WITH_IDS: i16 = 6;
-/// Kafka's number for the configuration of a topic.
-pub const TOPIC_RESOURCE: i8 = 2;
 /// What Kafka calls the configuration of every broker.
-const ALL_BROKERS: (i8, &str) = (4, "");
+const ALL_BROKERS: (i8, &str) = (BROKER_RESOURCE, "");
 /// Kafka's number for "set this configuration".
 const SET: i8 = 0;
 /// Kafka's number for "return this configuration to its default".
 const DELETE: i8 = 1;
-/// Kafka's number for a configuration set for the topic itself.
-const SET_FOR_TOPIC: i8 = 1;
 
 impl Admin {
     /// Sends what an operation needs now, if there is a link for it.
     pub(super) fn send(&mut self, now: Time, id: OperationId) {
-        let request = self.operations[&id].request.clone();
-        if request.leaders_topic().is_some() {
-            self.send_to_leaders(now, id, &request);
-        } else if let Some(link) = self.links.any_link(now) {
-            let write = |writer: &mut Writer, version| encode(&request, writer, version);
-            self.submit(now, id, link, api_of(&request), write);
+        let task = self.operations[&id].task.clone();
+        if let Some(topic) = task.leaders_topic() {
+            return self.send_to_leaders(now, id, topic);
+        }
+        match task {
+            AdminTask::Group(task) => self.send_group_change(now, id, &task),
+            AdminTask::Request(request) => {
+                if let Some(link) = self.links.any_link(now) {
+                    let write = |writer: &mut Writer, version| encode(&request, writer, version);
+                    self.submit(now, id, link, (api_of(&request), i16::MAX), write);
+                }
+            }
         }
     }
 
-    fn submit(
+    pub(super) fn submit(
         &mut self,
         now: Time,
         id: OperationId,
         link: LinkId,
-        key: ApiKey,
+        (key, max_version): (ApiKey, i16),
         write: impl FnOnce(&mut Writer, i16) -> Result<(), EncodeError>,
     ) {
-        let Some(version) = self.links.version(link, key, i16::MAX) else {
+        let Some(version) = self.links.version(link, key, max_version) else {
             self.finish(id, Err(CallError::Unsupported { api: key.name() }));
             return;
         };
@@ -83,10 +84,7 @@ impl Admin {
     }
 
     /// Deleting records is the business of each partition's leader.
-    fn send_to_leaders(&mut self, now: Time, id: OperationId, request: &AdminRequest) {
-        let Some(name) = request.leaders_topic() else {
-            return;
-        };
+    fn send_to_leaders(&mut self, now: Time, id: OperationId, name: &str) {
         let Some(topic) = self.links.cluster.topics.get(name) else {
             return;
         };
@@ -126,7 +124,7 @@ impl Admin {
                 timeout_ms: self.links.request_timeout_ms() as i32,
             };
             let write = |writer: &mut Writer, version| request.encode(writer, version);
-            self.submit(now, id, link, ApiKey::DeleteRecords, write);
+            self.submit(now, id, link, (ApiKey::DeleteRecords, i16::MAX), write);
         }
     }
 
@@ -134,11 +132,16 @@ impl Admin {
         let Some(operation) = self.operations.get(&id) else {
             return;
         };
-        if operation.request.leaders_topic().is_some() {
-            self.on_records_deleted(now, id, answer);
-            return;
+        if operation.task.leaders_topic().is_some() {
+            return self.on_records_deleted(now, id, answer);
         }
-        let (verdict, done) = match decode(&operation.request, answer) {
+        let request = match &operation.task {
+            AdminTask::Request(request) => request,
+            AdminTask::Group(task) => {
+                return self.on_group_response(now, id, &task.clone(), answer);
+            }
+        };
+        let (verdict, done) = match decode(request, answer) {
             Ok(read) => read,
             Err(error) => {
                 self.finish(id, Err(CallError::Malformed(error.to_string())));
@@ -228,7 +231,11 @@ fn encode(request: &AdminRequest, writer: &mut Writer, version: i16) -> Result<(
             partitions,
             replication_factor,
             configs,
-        } => create_topic(name, *partitions, *replication_factor, configs).encode(writer, version),
+        } => CreateTopicsRequest {
+            timeout_ms,
+            ..create_topic(name, *partitions, *replication_factor, configs.clone())
+        }
+        .encode(writer, version),
         AdminRequest::DeleteTopic { name } => {
             let mut request = DeleteTopicsRequest {
                 timeout_ms,
@@ -260,42 +267,13 @@ fn encode(request: &AdminRequest, writer: &mut Writer, version: i16) -> Result<(
         AdminRequest::AlterBrokers { configs } => {
             alter(ALL_BROKERS, configs).encode(writer, version)
         }
-        AdminRequest::DescribeConfigs { topic } => DescribeConfigsRequest {
-            resources: vec![DescribeConfigsResource {
-                resource_type: TOPIC_RESOURCE,
-                resource_name: topic.clone(),
-                configuration_keys: None,
-            }],
-            ..DescribeConfigsRequest::default()
+        AdminRequest::DescribeConfigs { topic } => {
+            describe_configs(TOPIC_RESOURCE, [topic.clone()]).encode(writer, version)
         }
-        .encode(writer, version),
         AdminRequest::Placement(placement) => placement.encode(writer, version),
         AdminRequest::DeleteRecords { .. } | AdminRequest::EmptyTopic { .. } => {
             unreachable!("records are deleted by leaders")
         }
-    }
-}
-
-fn create_topic(
-    name: &str,
-    partitions: i32,
-    replication_factor: i16,
-    configs: &[(String, String)],
-) -> CreateTopicsRequest {
-    let config = |(name, value): &(String, String)| CreatableTopicConfig {
-        name: name.clone(),
-        value: Some(value.clone()),
-    };
-    CreateTopicsRequest {
-        topics: vec![CreatableTopic {
-            name: name.to_owned(),
-            num_partitions: partitions,
-            replication_factor,
-            configs: configs.iter().map(config).collect(),
-            ..CreatableTopic::default()
-        }],
-        timeout_ms: super::PATIENCE_MS as i32,
-        validate_only: false,
     }
 }
 

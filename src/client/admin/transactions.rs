@@ -7,9 +7,7 @@
 use std::collections::VecDeque;
 
 use klar_base::ids::{Offset, PartitionIndex, ProducerId, Time};
-use klar_wire::messages::describe_producers::{
-    DescribeProducersRequest, DescribeProducersResponse, ProducerState, TopicRequest,
-};
+use klar_wire::messages::describe_producers::{DescribeProducersResponse, ProducerState};
 use klar_wire::messages::describe_transactions::{
     DescribeTransactionsRequest, DescribeTransactionsResponse,
 };
@@ -20,6 +18,7 @@ use klar_wire::messages::write_txn_markers::{
 use klar_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, Writer};
 
 use super::{OperationId, PATIENCE_MS, UNKNOWN_TOPIC_PATIENCE_MS, requests::RETRY_PAUSE_MS};
+use crate::admin_requests::describe_producers;
 use crate::finding::{self, Coordinated};
 use crate::links::{Answer, Lane, Links, Ticket};
 use crate::machine::OverLinks;
@@ -334,13 +333,9 @@ impl Task {
                 AbortRequest::Hanging {
                     topic, partition, ..
                 },
-            ) => DescribeProducersRequest {
-                topics: vec![TopicRequest {
-                    name: topic.clone(),
-                    partition_indexes: vec![partition.0],
-                }],
+            ) => {
+                describe_producers(vec![(topic.clone(), vec![partition.0])]).encode(writer, version)
             }
-            .encode(writer, version),
             (
                 Step::Marker(producer),
                 AbortRequest::Hanging {

@@ -1,23 +1,24 @@
 //! Commands about consumer groups: commits and deletes offsets, deletes groups, finds offsets by time.
 //!
-//! Each command has exactly one outcome. `group_admin` asks the group's coordinator for changes; klar's own consumer
+//! Each command has exactly one outcome. The admin client asks the group's coordinator for changes; klar's own consumer
 //! asks the partitions' leaders for offsets by time.
 
 use std::collections::BTreeMap;
 
 use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_client::{
-    CallError, Consumer, ConsumerConfig, ConsumerEvent, LinksConfig, Machine as _, OffsetQuery,
-    Start,
+    Admin, CallError, Consumer, ConsumerConfig, ConsumerEvent, GroupChange, LinksConfig,
+    Machine as _, OffsetQuery, OperationId, Start,
 };
-use klar_inspect::{CommandId, Done, Failure};
+use klar_inspect::amounts::counted;
+use klar_inspect::{CommandId, Done, Failure, one_line};
+use klar_wire::ErrorCode;
 
-use super::group_admin::{Change, GroupAdmin};
 use crate::concluded::Concluded;
 use crate::wires::Client;
 
 pub enum GroupCommand {
-    Change(String, Change),
+    Change(String, GroupChange),
     /// Looks up the first offset at or after a time in each partition.
     FindOffsets {
         time_ms: i64,
@@ -27,7 +28,9 @@ pub enum GroupCommand {
 
 /// The clients and what they were asked.
 pub struct Groups {
-    pub admin: GroupAdmin,
+    pub admin: Admin,
+    /// The command of each change, and its message in case of success.
+    changes: BTreeMap<OperationId, (CommandId, String)>,
     pub finder: Consumer,
     asked: BTreeMap<OffsetQuery, CommandId>,
     finding: BTreeMap<CommandId, Finding>,
@@ -45,7 +48,8 @@ struct Finding {
 impl Groups {
     pub fn new(links: LinksConfig) -> Groups {
         Groups {
-            admin: GroupAdmin::new(links.clone()),
+            admin: Admin::new(links.clone()),
+            changes: BTreeMap::new(),
             finder: Consumer::new(ConsumerConfig::new(links)),
             asked: BTreeMap::new(),
             finding: BTreeMap::new(),
@@ -53,16 +57,13 @@ impl Groups {
         }
     }
 
-    /// Brokers to begin with from now on.
-    pub fn know_brokers(&mut self, links: LinksConfig) {
-        self.admin.know_brokers(links);
-    }
-
     /// Starts a command; whose client carries it out.
     pub fn run(&mut self, now: Time, id: CommandId, command: GroupCommand) -> Client {
         match command {
             GroupCommand::Change(group, change) => {
-                self.admin.ask(now, id, (group, change));
+                let message = success_message(&group, &change);
+                let operation = self.admin.change_group(now, group, change);
+                self.changes.insert(operation, (id, message));
                 Client::Groups
             }
             GroupCommand::FindOffsets {
@@ -93,11 +94,13 @@ impl Groups {
                 self.on_found(query, (topic, partition), answer);
             }
         }
-        for (id, sentence) in self.admin.take_ended() {
-            self.concluded.push(match sentence {
-                Ok(sentence) => Concluded::done(id, sentence),
-                Err(failure) => Concluded::failed(id, failure),
-            });
+        while let Some((operation, result)) = self.admin.poll_answer() {
+            if let Some((id, message)) = self.changes.remove(&operation) {
+                self.concluded.push(match result {
+                    Ok(_) => Concluded::done(id, message),
+                    Err(error) => Concluded::failed(id, group_failure(&error)),
+                });
+            }
         }
         let concluded = std::mem::take(&mut self.concluded);
         (!concluded.is_empty()).then_some(concluded)
@@ -166,5 +169,74 @@ impl Groups {
             }),
         };
         self.concluded.push(Concluded { id, result });
+    }
+}
+
+fn success_message(group: &str, change: &GroupChange) -> String {
+    let group = one_line(group);
+    match change {
+        GroupChange::CommitOffsets(offsets) => {
+            let offsets = counted(offsets.len() as u64, "offset");
+            format!("Set {offsets} of group {group}.")
+        }
+        GroupChange::DeleteOffsets(partitions) => {
+            // OffsetDelete does not say whether there were any.
+            let partitions = counted(partitions.len() as u64, "partition");
+            format!("Deleted the offsets of group {group} for {partitions}, if it had any.")
+        }
+        GroupChange::DeleteGroup => format!("Group {group} is deleted."),
+    }
+}
+
+/// Explains why a change of a group failed, and what helps.
+pub fn group_failure(error: &CallError) -> Failure {
+    let mut failure = error.to_failure();
+    let CallError::Broker { code, .. } = error else {
+        return failure;
+    };
+    let remedy = match ErrorCode::from_code(*code) {
+        Some(
+            ErrorCode::UnknownMemberId
+            | ErrorCode::IllegalGeneration
+            | ErrorCode::StaleMemberEpoch
+            | ErrorCode::NonEmptyGroup,
+        ) => {
+            failure.what = "the group still has members".to_owned();
+            "Stop its members, or wait until their session timeouts are over, and try again."
+        }
+        Some(ErrorCode::GroupSubscribedToTopic) => {
+            "Stop the members that subscribe to the topic, and try again."
+        }
+        Some(ErrorCode::UnknownTopicOrPartition) => {
+            failure.what =
+                "one of the partitions is not there, its topic is gone or has fewer".to_owned();
+            "Leave it out, and try again: what is committed for it goes with its topic."
+        }
+        Some(ErrorCode::GroupIdNotFound) => "It is gone already.",
+        _ => return failure,
+    };
+    remedy.clone_into(&mut failure.what_to_do);
+    failure
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_commit_reports_how_many_offsets_it_set() {
+        let offsets = vec![("orders".to_owned(), PartitionIndex(1), Offset(7))];
+        let message = success_message("billing", &GroupChange::CommitOffsets(offsets));
+        assert_eq!(message, "Set 1 offset of group billing.");
+    }
+
+    #[test]
+    fn a_group_with_members_refuses_and_says_what_helps() {
+        let failure = group_failure(&CallError::broker(ErrorCode::UnknownMemberId.code(), None));
+        assert_eq!(failure.name, "UNKNOWN_MEMBER_ID (25)");
+        assert!(
+            failure.what_to_do.contains("Stop its members"),
+            "{failure:?}"
+        );
     }
 }

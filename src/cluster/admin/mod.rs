@@ -1,6 +1,6 @@
 //! Commands about topics, replicas, groups and transactions, as Kafka requests of klar's own clients.
 
-pub mod group_admin;
+pub mod connection;
 pub mod groups;
 pub mod placing;
 pub mod topics;

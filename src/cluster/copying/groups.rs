@@ -5,17 +5,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
-use klar_client::Call;
+use klar_client::{Call, GroupChange};
 use klar_inspect::amounts::counted;
-use klar_inspect::{CommandId, CopyGroups, CopyReport, Failure, GroupForecast};
+use klar_inspect::{CopyGroups, CopyReport, Failure, GroupForecast};
 use klar_wire::ApiKey;
 use klar_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
 use klar_wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchResponse};
 
 use super::journal::Journal;
-use super::session::{CLIENT_ID, Session, accepted, until};
+use super::session::{Session, accepted};
 use super::{Job, at};
-use crate::admin::group_admin::{Change, GroupAdmin};
+use crate::admin::groups::group_failure;
 use crate::transfers::reading::length;
 
 /// The last version of OffsetFetch that asks for one group.
@@ -36,6 +36,7 @@ async fn list(session: &mut Session) -> Result<BTreeMap<String, Listed>, Failure
                 ListGroupsRequest::default().encode(w, v)
             });
             let answer = session
+                .connection
                 .call(call.to(coordinator), ListGroupsResponse::decode)
                 .await?;
             accepted(answer.error_code).map(|()| answer.groups)
@@ -68,7 +69,10 @@ async fn fetch(session: &mut Session, group: &str, listed: &Listed) -> Result<Of
         };
         let call = Call::new(ApiKey::OffsetFetch, move |w, v| request.encode(w, v));
         let call = call.to(listed.coordinator).up_to_version(LAST_OF_ONE_GROUP);
-        let answer = session.call(call, OffsetFetchResponse::decode).await?;
+        let answer = session
+            .connection
+            .call(call, OffsetFetchResponse::decode)
+            .await?;
         accepted(answer.error_code)?;
         let mut offsets = Offsets::new();
         for topic in answer.topics {
@@ -195,8 +199,6 @@ pub async fn commit(
     report: &mut CopyReport,
 ) -> Result<(), Failure> {
     let mut conflicts = conflicts(target, journal).await?;
-    let mut driver = target.driver();
-    let mut admin = GroupAdmin::new(driver.links(CLIENT_ID));
     for (group, offsets) in translated(journal) {
         if let Some(conflict) = conflicts.remove(&group) {
             report
@@ -206,9 +208,11 @@ pub async fn commit(
         }
         report.offsets += offsets.len() as u64;
         let place = format!("group {group} on {}", target.end.name);
-        admin.ask(driver.now(), CommandId(0), (group, Change::Commit(offsets)));
-        let (_, ended) = until(&mut driver, &mut admin, |admin| admin.take_ended().pop()).await;
-        ended.map_err(|failure| at(&place, failure))?;
+        let committed = target
+            .connection
+            .change_group(group, GroupChange::CommitOffsets(offsets))
+            .await;
+        committed.map_err(|error| at(&place, group_failure(&error)))?;
     }
     Ok(())
 }

@@ -53,7 +53,10 @@ async fn producer_id(target: &mut Session) -> Result<(ProducerId, ProducerEpoch)
         ..InitProducerIdRequest::default()
     };
     let call = Call::new(ApiKey::InitProducerId, move |w, v| request.encode(w, v));
-    let answer = target.call(call, InitProducerIdResponse::decode).await?;
+    let answer = target
+        .connection
+        .call(call, InitProducerIdResponse::decode)
+        .await?;
     accepted(answer.error_code)?;
     Ok((
         ProducerId(answer.producer_id),
@@ -72,7 +75,7 @@ async fn prepare(job: &mut Job<'_>, topic: &mut Topic) -> Result<(), Failure> {
             replication_factor: topic.forecast.replication_factor,
             configs: topic.forecast.settings.clone().into_iter().collect(),
         };
-        match target.admin(create).await {
+        match target.connection.request(create).await {
             Ok(_) => is_created = true,
             // An earlier run may have created it just before it ended.
             Err(CallError::Broker { code, .. }) if code == ErrorCode::TopicAlreadyExists.code() => {
@@ -103,7 +106,7 @@ async fn apply_deferred(target: &mut Session, topic: &Topic) -> Result<(), Failu
             topic: topic.to().to_owned(),
             configs: topic.deferred.clone(),
         };
-        let altered = target.admin(alter).await;
+        let altered = target.connection.request(alter).await;
         altered.map_err(|error| target.failed(topic.to(), &error))?;
     }
     Ok(())

@@ -4,17 +4,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use klar_base::ids::{BrokerId, Time};
-use klar_client::{
-    Admin, AdminAnswer, AdminRequest, Call, CallError, Caller, ConfigEntry, Machine,
-};
+use klar_client::{AdminAnswer, AdminRequest, CallError, ConfigEntry};
 use klar_inspect::{BrowseQuery, ExportEnd, ExportPlan, Failure, Isolation};
-use klar_wire::messages::metadata::{
-    MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseTopic,
-};
-use klar_wire::{ApiKey, DecodeError, ErrorCode, Reader};
-use tokio::time::{Instant, sleep, timeout};
+use klar_wire::ErrorCode;
+use klar_wire::messages::metadata::{MetadataResponse, MetadataResponseTopic};
+use tokio::time::{Instant, sleep};
 
 use super::{CopyEnd, at, failure};
+use crate::admin::connection::{AdminConnection, CallTimeout};
 use crate::browse::Filter;
 use crate::transfers::reading::{Source, Spans, find_spans};
 use crate::way::Driver;
@@ -32,21 +29,22 @@ pub struct Session {
     pub end: CopyEnd,
     pub cluster_id: String,
     pub brokers: Vec<BrokerId>,
-    caller: (Driver, Caller),
-    admin: (Driver, Admin),
+    pub connection: AdminConnection,
 }
 
 impl Session {
     pub async fn open(end: &CopyEnd) -> Result<Session, Failure> {
         knock(end).await?;
-        let [calls, changes] = [(); 2].map(|()| Driver::to(end.access.clone()));
-        let links = calls.links(CLIENT_ID);
+        let timeout = CallTimeout {
+            duration: PATIENCE,
+            shared_since: None,
+            hint: "the broker was not reached",
+        };
         let mut session = Session {
             end: end.clone(),
             cluster_id: String::new(),
             brokers: Vec::new(),
-            caller: (calls, Caller::new(links.clone())),
-            admin: (changes, Admin::new(links)),
+            connection: AdminConnection::new(&end.access, CLIENT_ID, timeout),
         };
         let metadata = session.metadata(Some(&[])).await?;
         session.cluster_id = metadata.cluster_id.unwrap_or_else(|| end.name.clone());
@@ -59,7 +57,7 @@ impl Session {
     }
 
     pub fn now(&self) -> Time {
-        self.caller.0.now()
+        self.connection.now()
     }
 
     /// A failure about `subject` on this cluster.
@@ -68,27 +66,6 @@ impl Session {
             &format!("{subject} on {}", self.end.name),
             error.to_failure(),
         )
-    }
-
-    pub async fn call<T>(
-        &mut self,
-        call: Call,
-        decode: fn(&mut Reader, i16) -> Result<T, DecodeError>,
-    ) -> Result<T, CallError> {
-        let (driver, caller) = &mut self.caller;
-        caller.call(call);
-        let reply = timeout(PATIENCE, until(driver, caller, Caller::poll_reply)).await;
-        let (mut reader, version) = reply.map_err(|_| CallError::TimedOut {
-            waited_ms: PATIENCE.as_millis() as i64,
-            last: "the broker was not reached".into(),
-        })??;
-        decode(&mut reader, version).map_err(|error| CallError::Malformed(error.to_string()))
-    }
-
-    pub async fn admin(&mut self, request: AdminRequest) -> Result<AdminAnswer, CallError> {
-        let (driver, admin) = &mut self.admin;
-        admin.request(driver.now(), request);
-        until(driver, admin, Admin::poll_answer).await.1
     }
 
     /// Repeats a question while the broker answers with a temporary error.
@@ -113,17 +90,7 @@ impl Session {
 
     /// Of these topics, or of all. It creates none.
     pub async fn metadata(&mut self, names: Option<&[&str]>) -> Result<MetadataResponse, Failure> {
-        let topic = |name: &&str| MetadataRequestTopic {
-            name: Some((*name).to_owned()),
-            ..MetadataRequestTopic::default()
-        };
-        let request = MetadataRequest {
-            topics: names.map(|names| names.iter().map(topic).collect()),
-            allow_auto_topic_creation: false,
-            ..MetadataRequest::default()
-        };
-        let call = Call::new(ApiKey::Metadata, move |w, v| request.encode(w, v));
-        let answer = self.call(call, MetadataResponse::decode).await;
+        let answer = self.connection.metadata(names).await;
         let answer = answer.map_err(|error| self.failed("metadata", &error))?;
         let brokers = answer.brokers.iter();
         self.brokers = brokers.map(|broker| BrokerId(broker.node_id)).collect();
@@ -159,7 +126,11 @@ impl Session {
         let denied = ErrorCode::TopicAuthorizationFailed.code();
         let describe = async |session: &mut Session| {
             let topic = topic.to_owned();
-            match session.admin(AdminRequest::DescribeConfigs { topic }).await {
+            match session
+                .connection
+                .request(AdminRequest::DescribeConfigs { topic })
+                .await
+            {
                 Ok(AdminAnswer::Configs(configs)) => Ok(Some(configs)),
                 Err(CallError::Broker { code, .. }) if code == denied => Ok(None),
                 Ok(_) | Err(CallError::Unsupported { .. }) => Ok(None),
@@ -214,20 +185,6 @@ impl Session {
     pub async fn wait(&self, records: &mut Source, show: impl Fn(u64)) -> Result<bool, Failure> {
         let has_more = records.wait_showing(show).await;
         has_more.map_err(|failure| at(&self.end.name, failure))
-    }
-}
-
-/// Drives a client until it has a result.
-pub async fn until<M: Machine, T>(
-    driver: &mut Driver,
-    machine: &mut M,
-    poll: impl Fn(&mut M) -> Option<T>,
-) -> T {
-    loop {
-        if let Some(result) = poll(machine) {
-            return result;
-        }
-        driver.next_event(machine).await;
     }
 }
 

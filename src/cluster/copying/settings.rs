@@ -2,12 +2,11 @@
 //!
 //! The target itself decides which settings it takes, through CreateTopics with `validate_only`.
 
+use klar_client::admin_requests::create_topic;
 use klar_client::{Call, CallError, ConfigEntry};
 use klar_inspect::amounts::counted;
 use klar_inspect::{CopyPlan, Failure, Field, FieldChange, FieldRule, Isolation, TopicForecast};
-use klar_wire::messages::create_topics::{
-    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse,
-};
+use klar_wire::messages::create_topics::{CreateTopicsRequest, CreateTopicsResponse};
 use klar_wire::messages::metadata::MetadataResponseTopic;
 use klar_wire::{ApiKey, ErrorCode};
 
@@ -289,25 +288,16 @@ async fn validate(
     forecast: &TopicForecast,
     settings: &Settings,
 ) -> Result<Result<(i16, Settings), String>, Failure> {
-    let config = |(name, value)| CreatableTopicConfig {
-        name,
-        value: Some(value),
-    };
+    let (partitions, replicas) = (forecast.partitions as i32, forecast.replication_factor);
     let request = CreateTopicsRequest {
-        topics: vec![CreatableTopic {
-            name: forecast.topic.to.clone(),
-            num_partitions: forecast.partitions as i32,
-            replication_factor: forecast.replication_factor,
-            configs: settings.clone().into_iter().map(config).collect(),
-            ..CreatableTopic::default()
-        }],
         validate_only: true,
-        ..CreateTopicsRequest::default()
+        ..create_topic(&forecast.topic.to, partitions, replicas, settings.clone())
     };
     let ask = async |target: &mut Session| {
         let request = request.clone();
         let call = Call::new(ApiKey::CreateTopics, move |w, v| request.encode(w, v));
         let topic = target
+            .connection
             .call(call, CreateTopicsResponse::decode)
             .await?
             .topics

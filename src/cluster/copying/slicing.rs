@@ -5,13 +5,12 @@ use std::collections::{BTreeMap, BinaryHeap};
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
 use klar_client::Call;
+use klar_client::admin_requests::describe_log_dirs;
 use klar_formats::{FieldRules, FileRecord};
 use klar_inspect::amounts::{count, counted};
 use klar_inspect::{CopyState, Failure, Isolation, MAX_LAST_RECORDS, TopicForecast, one_line};
 use klar_wire::ApiKey;
-use klar_wire::messages::describe_log_dirs::{
-    DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsResponse,
-};
+use klar_wire::messages::describe_log_dirs::DescribeLogDirsResponse;
 use klar_wire::messages::metadata::MetadataResponseTopic;
 
 use super::journal::Journal;
@@ -84,10 +83,10 @@ async fn log_bytes(source: &mut Session, topic: &MetadataResponseTopic) -> Optio
     let mut bytes: u64 = 0;
     for (leader, partitions) in by_leader {
         let topic = topic.name.clone()?;
-        let topics = Some(vec![DescribableLogDirTopic { topic, partitions }]);
-        let request = DescribeLogDirsRequest { topics };
+        let request = describe_log_dirs(Some(vec![(topic, partitions)]));
         let call = Call::new(ApiKey::DescribeLogDirs, move |w, v| request.encode(w, v));
         let answer = source
+            .connection
             .call(call.to(leader), DescribeLogDirsResponse::decode)
             .await;
         let dirs = Some(answer.ok()?.results).filter(|dirs| !dirs.is_empty())?;

@@ -19,7 +19,7 @@ use klar_wire::records::{BatchBuilder, BatchHeader};
 use tokio::time::{Instant, sleep_until};
 
 use super::journal::{Journal, JournalFile, Lane, Position, Topic};
-use super::session::{CLIENT_ID, Session, until};
+use super::session::{CLIENT_ID, Session};
 use super::settings::{MAX_MESSAGE_BYTES, number};
 use super::slicing::unreadable;
 use super::{Job, failure};
@@ -320,12 +320,10 @@ impl Writer<'_> {
                 .send_stamped(now, (&name, *partition), stamp, codec, &batch.records);
         }
         for _ in 0..round.batches.len() {
-            let delivery = until(
-                &mut self.driver,
-                &mut self.producer,
-                Producer::poll_delivery,
-            )
-            .await;
+            let delivery = self
+                .driver
+                .until(&mut self.producer, Producer::poll_delivery)
+                .await;
             let partition = delivery.partition.unwrap_or_default();
             let error = match delivery.outcome {
                 Ok(base) if base >= Offset::ZERO => {

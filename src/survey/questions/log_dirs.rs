@@ -2,10 +2,9 @@
 
 use klar_base::ids::PartitionIndex;
 use klar_client::CallError;
+use klar_client::admin_requests::describe_log_dirs;
 use klar_inspect::{LogDir, LogSize, one_line};
-use klar_wire::messages::describe_log_dirs::{
-    DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsResponse, DescribeLogDirsResult,
-};
+use klar_wire::messages::describe_log_dirs::{DescribeLogDirsResponse, DescribeLogDirsResult};
 use klar_wire::{DecodeError, ErrorCode};
 
 use super::offsets::derive_replicas;
@@ -17,17 +16,12 @@ const FIRST_WITH_ERROR: i16 = 3;
 
 pub fn ask_followed(found: &mut Findings, asking: Asking<'_>) -> Written {
     let topics = found.followed_where(|_, partition| partition.replica(asking.broker).is_some())?;
-    let topics = topics
-        .into_iter()
-        .map(|(topic, partitions)| DescribableLogDirTopic { topic, partitions });
-    let request = DescribeLogDirsRequest {
-        topics: Some(topics.collect()),
-    };
+    let request = describe_log_dirs(Some(topics));
     Some(request.encode(asking.writer, asking.version))
 }
 
 pub fn ask_all(found: &mut Findings, asking: Asking<'_>) -> Written {
-    let request = DescribeLogDirsRequest { topics: None };
+    let request = describe_log_dirs(None);
     found
         .sight
         .sizes

@@ -3,23 +3,18 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use klar_client::admin_requests::{
+    BROKER_RESOURCE, DEFAULT_CONFIG, SET_FOR_TOPIC, TOPIC_RESOURCE, describe_configs,
+};
 use klar_inspect::{ConfigValue, SIGHT_ROWS, intern, one_line};
 use klar_state::metadata::configs::topic_row;
 use klar_wire::DecodeError;
 use klar_wire::messages::describe_configs::{
-    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
-    DescribeConfigsResponse, DescribeConfigsResult,
+    DescribeConfigsResourceResult, DescribeConfigsResponse, DescribeConfigsResult,
 };
 
 use super::{Asking, Read, Reading, Written};
 use crate::findings::{Findings, some, update};
-
-/// Kafka's resource types.
-const TOPIC: i8 = 2;
-const BROKER: i8 = 4;
-/// Kafka's sources of a value.
-const SET_FOR_TOPIC: i8 = 1;
-const DEFAULT: i8 = 5;
 
 pub fn ask_topics(found: &mut Findings, asking: Asking<'_>) -> Written {
     let in_view = found
@@ -30,24 +25,16 @@ pub fn ask_topics(found: &mut Findings, asking: Asking<'_>) -> Written {
     let names: BTreeSet<&String> = in_view
         .chain(found.followed.iter().take(SIGHT_ROWS))
         .collect();
-    ask(TOPIC, some(names.into_iter().cloned())?, asking)
+    ask(TOPIC_RESOURCE, some(names.into_iter().cloned())?, asking)
 }
 
 pub fn ask_broker(found: &mut Findings, asking: Asking<'_>) -> Written {
     let name = found.sight.settings.then(|| asking.broker.to_string())?;
-    ask(BROKER, vec![name], asking)
+    ask(BROKER_RESOURCE, vec![name], asking)
 }
 
 fn ask(resource_type: i8, names: Vec<String>, asking: Asking<'_>) -> Written {
-    let resource = |resource_name| DescribeConfigsResource {
-        resource_type,
-        resource_name,
-        configuration_keys: None,
-    };
-    let request = DescribeConfigsRequest {
-        resources: names.into_iter().map(resource).collect(),
-        ..DescribeConfigsRequest::default()
-    };
+    let request = describe_configs(resource_type, names);
     Some(request.encode(asking.writer, asking.version))
 }
 
@@ -80,7 +67,7 @@ pub fn read_broker(found: &mut Findings, reading: &mut Reading) -> Read {
         (
             one_line(&config.name).into(),
             value(config),
-            config.config_source == DEFAULT,
+            config.config_source == DEFAULT_CONFIG,
         )
     };
     if let Some(result) = results(reading)?.pop()

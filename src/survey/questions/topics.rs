@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, LeaderEpoch, PartitionIndex, TopicId};
+use klar_client::admin_requests::metadata;
 use klar_inspect::{
     EventKind, PartitionSnapshot, ReplicaSnapshot, ReplicaState, TopicSnapshot, is_hidden, one_line,
 };
 use klar_wire::ErrorCode;
 use klar_wire::messages::metadata::{
-    MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponsePartition,
-    MetadataResponseTopic,
+    MetadataResponse, MetadataResponsePartition, MetadataResponseTopic,
 };
 
 use super::brokers::MAX_BROKERS;
@@ -27,27 +27,15 @@ const MAX_EVENTS: usize = 50;
 const CAUSE: &str = "seen in the cluster's metadata";
 
 pub fn ask_all(_: &mut Findings, asking: Asking<'_>) -> Written {
-    ask(None, asking)
+    Some(metadata(None).encode(asking.writer, asking.version))
 }
 
 /// Without any topic in view the answer still lists the brokers.
 pub fn ask_followed(found: &mut Findings, asking: Asking<'_>) -> Written {
     found.listed?;
     let names: BTreeSet<&String> = found.followed.iter().chain(found.expected.keys()).collect();
-    let named = |name: &String| MetadataRequestTopic {
-        name: Some(name.clone()),
-        ..MetadataRequestTopic::default()
-    };
-    ask(Some(names.into_iter().map(named).collect()), asking)
-}
-
-fn ask(topics: Option<Vec<MetadataRequestTopic>>, asking: Asking<'_>) -> Written {
-    let request = MetadataRequest {
-        topics,
-        allow_auto_topic_creation: false,
-        ..MetadataRequest::default()
-    };
-    Some(request.encode(asking.writer, asking.version))
+    let names: Vec<&str> = names.into_iter().map(String::as_str).collect();
+    Some(metadata(Some(&names)).encode(asking.writer, asking.version))
 }
 
 pub fn read_all(found: &mut Findings, reading: &mut Reading) -> Read {

@@ -4,14 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use klar_base::ids::{PartitionIndex, ProducerEpoch, ProducerId, Time};
+use klar_client::admin_requests::describe_producers;
 use klar_inspect::{
     OPEN_TRANSACTIONS, OpenTransaction, PartitionSnapshot, TRANSACTION_PARTITIONS,
     TRANSACTIONS_SHOWN, TransactionSnapshot, TransactionState, one_line,
 };
 use klar_wire::ErrorCode;
-use klar_wire::messages::describe_producers::{
-    DescribeProducersRequest, DescribeProducersResponse, ProducerState, TopicRequest,
-};
+use klar_wire::messages::describe_producers::{DescribeProducersResponse, ProducerState};
 use klar_wire::messages::describe_transactions::{
     self, DescribeTransactionsRequest, DescribeTransactionsResponse,
 };
@@ -36,15 +35,7 @@ pub fn ask_producers(found: &mut Findings, asking: Asking<'_>) -> Written {
     let topics = found.followed_where(|_, partition| {
         partition.leader == Some(asking.broker) && is_held_back(partition)
     })?;
-    let topics = topics
-        .into_iter()
-        .map(|(name, partition_indexes)| TopicRequest {
-            name,
-            partition_indexes,
-        });
-    let request = DescribeProducersRequest {
-        topics: topics.collect(),
-    };
+    let request = describe_producers(topics);
     Some(request.encode(asking.writer, asking.version))
 }
 

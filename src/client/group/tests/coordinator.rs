@@ -493,7 +493,13 @@ impl Group {
     fn commit(&mut self, request: Request, reader: &mut Reader, error: ErrorCode) {
         let asked = offset_commit::OffsetCommitRequest::decode(reader, request.version).unwrap();
         let epoch = asked.generation_id_or_member_epoch;
-        let mut verdict = self.verdict(&asked.member_id, epoch, error);
+        // A group without members takes an admin's commit, which has no member id and no generation.
+        let is_empty = self.members.is_empty() && self.modern.members.is_empty();
+        let mut verdict = if is_empty && asked.member_id.is_empty() && epoch == -1 {
+            error
+        } else {
+            self.verdict(&asked.member_id, epoch, error)
+        };
         if verdict == ErrorCode::None && self.phase == Phase::Completing {
             verdict = ErrorCode::RebalanceInProgress;
         }

@@ -1,0 +1,339 @@
+//! The admin client's changes to consumer groups: OffsetCommit without membership, OffsetDelete and DeleteGroups.
+//!
+//! Each attempt sends FindCoordinator to the next bootstrap broker, and then the change to the coordinator. Changes run one
+//! at a time, in the order of their requests, so a retry never overwrites a later change.
+
+use std::collections::BTreeMap;
+
+use klar_base::ids::{Offset, PartitionIndex, Time};
+use klar_wire::messages::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse};
+use klar_wire::messages::offset_commit::{
+    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+    OffsetCommitResponse,
+};
+use klar_wire::messages::offset_delete::{
+    OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
+    OffsetDeleteResponse,
+};
+use klar_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, Writer};
+
+use super::{Admin, AdminAnswer, AdminTask, Operation, OperationId};
+use crate::finding::{self, Coordinated};
+use crate::links::{Answer, Lane};
+use crate::{Address, CallError};
+
+/// The generation of a commit that does not come from a member.
+const NO_GENERATION: i32 = -1;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum GroupChange {
+    CommitOffsets(Vec<(String, PartitionIndex, Offset)>),
+    DeleteOffsets(Vec<(String, PartitionIndex)>),
+    DeleteGroup,
+}
+
+#[derive(Clone)]
+pub(super) struct GroupTask {
+    pub group: String,
+    pub change: GroupChange,
+}
+
+/// The request that an attempt sends next, and the broker that gets it.
+#[derive(Clone)]
+pub(super) enum GroupStep {
+    FindCoordinator(Address),
+    SendChange(Address),
+}
+
+impl Admin {
+    pub(super) fn send_group_change(&mut self, now: Time, id: OperationId, task: &GroupTask) {
+        let Some(operation) = self.operations.get_mut(&id) else {
+            return;
+        };
+        if operation.group_step.is_none() {
+            operation.group_step = self
+                .links
+                .next_bootstrap_address()
+                .map(GroupStep::FindCoordinator);
+        }
+        let Some(step) = operation.group_step.clone() else {
+            return;
+        };
+        let (GroupStep::FindCoordinator(address) | GroupStep::SendChange(address)) = &step;
+        let Some(link) = self.links.link_at(now, address, Lane::Main) else {
+            if self.links.is_unreachable(now, address, Lane::Main) {
+                self.try_again(now, id, &format!("no connection to {address}"));
+            }
+            return;
+        };
+        match step {
+            GroupStep::FindCoordinator(_) => {
+                let write = |writer: &mut Writer, version| {
+                    finding::question(Coordinated::Group, &task.group, version)
+                        .encode(writer, version)
+                };
+                self.submit(now, id, link, (ApiKey::FindCoordinator, i16::MAX), write);
+            }
+            GroupStep::SendChange(_) => {
+                let write = |writer: &mut Writer, version| task.encode(writer, version);
+                self.submit(now, id, link, task.change.api(), write);
+            }
+        }
+    }
+
+    /// Whether this is a group change that waits for an earlier one.
+    pub(super) fn is_queued(&self, id: OperationId) -> bool {
+        let changes_group = |operation: &Operation| matches!(operation.task, AdminTask::Group(_));
+        let mut earlier = self.operations.range(..id).map(|(_, operation)| operation);
+        self.operations.get(&id).is_some_and(changes_group) && earlier.any(changes_group)
+    }
+
+    pub(super) fn on_group_response(
+        &mut self,
+        now: Time,
+        id: OperationId,
+        task: &GroupTask,
+        mut answer: Answer,
+    ) {
+        let Some(operation) = self.operations.get_mut(&id) else {
+            return;
+        };
+        let (code, message) = if let Some(GroupStep::FindCoordinator(_)) = operation.group_step {
+            match finding::read(&mut answer, &task.group) {
+                Some(Ok((_, address))) => {
+                    operation.group_step = Some(GroupStep::SendChange(address));
+                    return;
+                }
+                Some(Err(refusal)) => refusal,
+                None => {
+                    let why = "the FindCoordinator response cannot be read".to_owned();
+                    return self.finish(id, Err(CallError::Malformed(why)));
+                }
+            }
+        } else {
+            match task.change.first_error(answer) {
+                Ok(None) => return self.finish(id, Ok(AdminAnswer::Done)),
+                Ok(Some(code)) => (code, None),
+                Err(error) => return self.finish(id, Err(CallError::Malformed(error.to_string()))),
+            }
+        };
+        match ErrorCode::from_code(code) {
+            Some(error) if task.change.retries(error) => self.try_again(now, id, error.name()),
+            _ => self.finish(id, Err(CallError::broker(code, message))),
+        }
+    }
+}
+
+impl GroupChange {
+    /// The API and its highest version to use. Every broker since Kafka 2.4 has these, and they name topics by name.
+    fn api(&self) -> (ApiKey, i16) {
+        match self {
+            GroupChange::CommitOffsets(_) => (ApiKey::OffsetCommit, 8),
+            GroupChange::DeleteOffsets(_) => (ApiKey::OffsetDelete, 0),
+            GroupChange::DeleteGroup => (ApiKey::DeleteGroups, 2),
+        }
+    }
+
+    /// A commit may name a topic that was just created, and waits for it. A deletion names partitions that existed.
+    fn retries(&self, error: ErrorCode) -> bool {
+        let is_deletion = matches!(self, GroupChange::DeleteOffsets(_));
+        error.retriable() && !(is_deletion && error == ErrorCode::UnknownTopicOrPartition)
+    }
+
+    fn first_error(&self, answer: Answer) -> Result<Option<i16>, DecodeError> {
+        let (reader, version) = (&mut { answer.reader }, answer.version);
+        let codes: Vec<i16> = match self {
+            GroupChange::CommitOffsets(_) => {
+                let topics = OffsetCommitResponse::decode(reader, version)?.topics;
+                let partitions = topics.iter().flat_map(|topic| &topic.partitions);
+                partitions.map(|partition| partition.error_code).collect()
+            }
+            GroupChange::DeleteOffsets(_) => {
+                let response = OffsetDeleteResponse::decode(reader, version)?;
+                let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+                let codes = partitions.map(|partition| partition.error_code);
+                std::iter::once(response.error_code).chain(codes).collect()
+            }
+            GroupChange::DeleteGroup => {
+                let groups = DeleteGroupsResponse::decode(reader, version)?.results;
+                groups.iter().map(|group| group.error_code).collect()
+            }
+        };
+        Ok(codes.into_iter().find(|code| *code != 0))
+    }
+}
+
+impl GroupTask {
+    fn encode(&self, writer: &mut Writer, version: i16) -> Result<(), EncodeError> {
+        let group_id = self.group.clone();
+        match &self.change {
+            GroupChange::CommitOffsets(offsets) => {
+                let partitions = offsets.iter().map(|(topic, partition, offset)| {
+                    let partition = OffsetCommitRequestPartition {
+                        partition_index: partition.0,
+                        committed_offset: offset.0,
+                        committed_leader_epoch: -1,
+                        committed_metadata: Some(String::new()),
+                    };
+                    (topic, partition)
+                });
+                let topics =
+                    group_by_topic(partitions, |name, partitions| OffsetCommitRequestTopic {
+                        name,
+                        partitions,
+                        ..OffsetCommitRequestTopic::default()
+                    });
+                let request = OffsetCommitRequest {
+                    group_id,
+                    generation_id_or_member_epoch: NO_GENERATION,
+                    topics,
+                    ..OffsetCommitRequest::default()
+                };
+                request.encode(writer, version)
+            }
+            GroupChange::DeleteOffsets(partitions) => {
+                let partitions = partitions.iter().map(|(topic, partition)| {
+                    let partition_index = partition.0;
+                    (topic, OffsetDeleteRequestPartition { partition_index })
+                });
+                let topics = group_by_topic(partitions, |name, partitions| {
+                    OffsetDeleteRequestTopic { name, partitions }
+                });
+                OffsetDeleteRequest { group_id, topics }.encode(writer, version)
+            }
+            GroupChange::DeleteGroup => {
+                let groups_names = vec![group_id];
+                DeleteGroupsRequest { groups_names }.encode(writer, version)
+            }
+        }
+    }
+}
+
+fn group_by_topic<'a, P, T>(
+    partitions: impl Iterator<Item = (&'a String, P)>,
+    topic: impl Fn(String, Vec<P>) -> T,
+) -> Vec<T> {
+    let mut topics: BTreeMap<&String, Vec<P>> = BTreeMap::new();
+    for (name, partition) in partitions {
+        topics.entry(name).or_default().push(partition);
+    }
+    let topics = topics.into_iter();
+    topics
+        .map(|(name, partitions)| topic(name.clone(), partitions))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::admin::PATIENCE_MS;
+    use crate::tests::{FIRST_PORT, Rig, START_MS, Scripted, links};
+
+    fn commit(offset: i64) -> GroupChange {
+        GroupChange::CommitOffsets(vec![("orders".into(), PartitionIndex(1), Offset(offset))])
+    }
+
+    /// Three brokers, and an admin that was asked for a change of the group "billing".
+    fn start(change: GroupChange) -> (Rig, Admin, OperationId) {
+        let rig = Rig::new(Scripted::new(3, "orders", 2));
+        let mut admin = Admin::new(links());
+        let id = admin.change_group(rig.now, "billing".into(), change);
+        (rig, admin, id)
+    }
+
+    fn fail_next(rig: &mut Rig, api: ApiKey, error: ErrorCode) {
+        rig.cluster
+            .group
+            .errors
+            .entry(api)
+            .or_default()
+            .push_back(error);
+    }
+
+    fn committed(rig: &Rig) -> Option<i64> {
+        rig.cluster
+            .group
+            .committed
+            .get(&("orders".into(), 1))
+            .copied()
+    }
+
+    #[test]
+    fn the_coordinator_is_asked_where_it_is_said_to_be_and_again_where_it_moved() {
+        let (mut rig, mut admin, id) = start(commit(7));
+        rig.cluster.group.broker = 2;
+        fail_next(&mut rig, ApiKey::OffsetCommit, ErrorCode::NotCoordinator);
+        rig.carry_all_out(&mut admin);
+        assert_eq!(admin.poll_answer(), None);
+        rig.cluster.group.broker = 3;
+        assert_eq!(
+            rig.run(&mut admin, Admin::poll_answer),
+            (id, Ok(AdminAnswer::Done))
+        );
+        let attempt = [ApiKey::FindCoordinator, ApiKey::OffsetCommit];
+        rig.cluster.seen.retain(|api| attempt.contains(api));
+        assert_eq!(rig.cluster.seen, attempt.repeat(2));
+        let ports: Vec<u16> = rig.links.values().copied().collect();
+        assert_eq!(ports, [FIRST_PORT, FIRST_PORT + 1, FIRST_PORT + 2]);
+        assert_eq!(committed(&rig), Some(7));
+        assert!(admin.operations.is_empty());
+    }
+
+    #[test]
+    fn a_coordinator_that_is_down_is_looked_up_again() {
+        let (mut rig, mut admin, _) = start(commit(7));
+        rig.cluster.group.broker = 2;
+        rig.cluster.dead.insert(FIRST_PORT + 1);
+        rig.carry_all_out(&mut admin);
+        rig.cluster.group.broker = 3;
+        assert_eq!(
+            rig.run(&mut admin, Admin::poll_answer).1,
+            Ok(AdminAnswer::Done)
+        );
+    }
+
+    #[test]
+    fn a_retry_does_not_overwrite_a_later_commit() {
+        let (mut rig, mut admin, first) = start(commit(7));
+        let second = admin.change_group(rig.now, "billing".into(), commit(8));
+        fail_next(
+            &mut rig,
+            ApiKey::OffsetCommit,
+            ErrorCode::UnknownTopicOrPartition,
+        );
+        for id in [first, second] {
+            assert_eq!(
+                rig.run(&mut admin, Admin::poll_answer),
+                (id, Ok(AdminAnswer::Done))
+            );
+        }
+        assert_eq!(committed(&rig), Some(8));
+    }
+
+    #[test]
+    fn a_group_with_members_refuses() {
+        let (mut rig, mut admin, _) = start(commit(7));
+        fail_next(&mut rig, ApiKey::OffsetCommit, ErrorCode::UnknownMemberId);
+        let (_, answer) = rig.run(&mut admin, Admin::poll_answer);
+        assert_eq!(answer.unwrap_err().name(), "UNKNOWN_MEMBER_ID (25)");
+    }
+
+    #[test]
+    fn a_partition_that_is_not_there_is_not_waited_for() {
+        let partitions = vec![("orders".into(), PartitionIndex(77))];
+        let (mut rig, mut admin, _) = start(GroupChange::DeleteOffsets(partitions));
+        let (_, answer) = rig.run(&mut admin, Admin::poll_answer);
+        assert_eq!(answer.unwrap_err().name(), "UNKNOWN_TOPIC_OR_PARTITION (3)");
+        assert_eq!(rig.now, Time::from_ms(START_MS));
+    }
+
+    #[test]
+    fn nobody_there_ends_with_what_was_wrong() {
+        let (mut rig, mut admin, _) = start(commit(7));
+        rig.cluster.dead.insert(FIRST_PORT);
+        let (_, answer) = rig.run(&mut admin, Admin::poll_answer);
+        let last = format!("no connection to fake:{FIRST_PORT}");
+        assert_eq!(answer, Err(CallError::timed_out(PATIENCE_MS, &last)));
+        assert_eq!(rig.now, Time::from_ms(START_MS + PATIENCE_MS));
+    }
+}

@@ -1,0 +1,89 @@
+//! Sends admin requests to any cluster and waits for their responses, for copies and the command-line tools.
+
+use std::time::Duration;
+
+use klar_access::Access;
+use klar_base::ids::Time;
+use klar_client::{
+    Admin, AdminAnswer, AdminRequest, Call, CallError, Caller, GroupChange, admin_requests,
+};
+use klar_wire::messages::metadata::MetadataResponse;
+use klar_wire::{ApiKey, DecodeError, Reader};
+use tokio::time::{Instant, timeout_at};
+
+use crate::way::Driver;
+
+/// The clients connect when they are first used, and run one request at a time. Use them inside a local runtime.
+pub struct AdminConnection {
+    caller: (Driver, Caller),
+    admin: (Driver, Admin),
+    timeout: CallTimeout,
+}
+
+/// How long [`AdminConnection::call`] waits. [`Admin`] has its own timeout.
+pub struct CallTimeout {
+    pub duration: Duration,
+    /// When all calls began to share `duration`. With `None`, each call gets all of it.
+    pub shared_since: Option<Instant>,
+    /// What the error says about the likely cause.
+    pub hint: &'static str,
+}
+
+impl AdminConnection {
+    pub fn new(access: &Access, client_id: &str, timeout: CallTimeout) -> AdminConnection {
+        let [calls, changes] = [(); 2].map(|()| Driver::to(access.clone()));
+        let links = calls.links(client_id);
+        AdminConnection {
+            caller: (calls, Caller::new(links.clone())),
+            admin: (changes, Admin::new(links)),
+            timeout,
+        }
+    }
+
+    pub fn now(&self) -> Time {
+        self.caller.0.now()
+    }
+
+    /// Sends a request that [`Admin`] does not have, and decodes its response.
+    pub async fn call<T>(
+        &mut self,
+        call: Call,
+        decode: fn(&mut Reader, i16) -> Result<T, DecodeError>,
+    ) -> Result<T, CallError> {
+        let ((driver, caller), timeout) = (&mut self.caller, &self.timeout);
+        caller.call(call);
+        let deadline = timeout.shared_since.unwrap_or_else(Instant::now) + timeout.duration;
+        let reply = timeout_at(deadline, driver.until(caller, Caller::poll_reply)).await;
+        let (mut reader, version) = reply.map_err(|_| CallError::TimedOut {
+            waited_ms: timeout.duration.as_millis() as i64,
+            last: timeout.hint.into(),
+        })??;
+        decode(&mut reader, version).map_err(|error| CallError::Malformed(error.to_string()))
+    }
+
+    /// Describes the brokers and these topics, or all topics for `None`.
+    pub async fn metadata(
+        &mut self,
+        topics: Option<&[&str]>,
+    ) -> Result<MetadataResponse, CallError> {
+        let request = admin_requests::metadata(topics);
+        let call = Call::new(ApiKey::Metadata, move |w, v| request.encode(w, v));
+        self.call(call, MetadataResponse::decode).await
+    }
+
+    pub async fn request(&mut self, request: AdminRequest) -> Result<AdminAnswer, CallError> {
+        let (driver, admin) = &mut self.admin;
+        admin.request(driver.now(), request);
+        driver.until(admin, Admin::poll_answer).await.1
+    }
+
+    pub async fn change_group(
+        &mut self,
+        group: String,
+        change: GroupChange,
+    ) -> Result<(), CallError> {
+        let (driver, admin) = &mut self.admin;
+        admin.change_group(driver.now(), group, change);
+        driver.until(admin, Admin::poll_answer).await.1.map(drop)
+    }
+}
