@@ -30,6 +30,11 @@ pub enum CallError {
     Malformed(String),
 }
 
+/// Names one of Kafka's errors as a [`Failure`] does: `TOPIC_ALREADY_EXISTS (36)`.
+pub fn failure_name(error: ErrorCode) -> String {
+    format!("{} ({})", error.name(), error.code())
+}
+
 fn broker_said(code: i16, message: &Option<String>) -> String {
     match (message, ErrorCode::from_code(code)) {
         (Some(message), _) => message.clone(),
@@ -58,7 +63,7 @@ impl CallError {
     pub fn name(&self) -> String {
         match self {
             CallError::Broker { code, .. } => match ErrorCode::from_code(*code) {
-                Some(error) => format!("{} ({code})", error.name()),
+                Some(error) => failure_name(error),
                 None => format!("error {code}"),
             },
             CallError::TimedOut { .. } => "timed out".to_owned(),

@@ -35,6 +35,8 @@ pub use consumer::{
     Consumer, ConsumerConfig, ConsumerEvent, Fetched, OffsetQuery, Progress, Start, Visited,
 };
 pub use failure::CallError;
+#[doc(hidden)]
+pub use failure::failure_name;
 pub use group::{
     Assignor, CommitPolicy, GroupConfig, GroupConsumer, GroupEvent, GroupProtocol, MemberState,
     OffsetReset, OwnedView, PartitionOffset, Subscription,

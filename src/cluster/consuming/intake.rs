@@ -8,12 +8,13 @@ use klar_base::ids::{Offset, PartitionIndex, Time, TopicId};
 use klar_client::{
     Assignor, CallError, CommitPolicy, Consumer, ConsumerConfig, ConsumerEvent, Fetched,
     GroupConfig, GroupConsumer, GroupEvent, GroupProtocol, LinksConfig, Machine, MemberState,
-    OffsetReset, Start, Subscription,
+    OffsetReset, Start, Subscription, failure_name,
 };
 use klar_inspect::{
     AutoOffsetReset, ClassicAssignor, CommitWhen, ConsumedPartition, ConsumerReads, Failure,
     Isolation, MemberPlan, MemberProtocol, MembershipSnapshot, Place, ReadFrom, Subscribed,
 };
+use klar_wire::ErrorCode;
 
 use crate::chance;
 
@@ -284,7 +285,7 @@ fn of_partition(topic: &str, partition: PartitionIndex, error: &CallError) -> Fa
 
 fn moved(topic: &str, partition: PartitionIndex, from: Offset, to: Offset) -> Failure {
     Failure {
-        name: "OFFSET_OUT_OF_RANGE (1)".into(),
+        name: failure_name(ErrorCode::OffsetOutOfRange),
         what: format!("offset {from} of {topic}-{partition} is not in the log"),
         what_to_do: format!("Nothing: it goes on at {to}."),
     }

@@ -12,9 +12,11 @@ use std::time::{Duration, Instant};
 
 pub use error::ClusterError;
 use klar_base::ids::{BrokerId, PartitionIndex};
+use klar_client::failure_name;
 use klar_inspect::{
     ClusterSnapshot, Command, Done, Durability, Failure, PartitionSnapshot, StartFrom,
 };
+use klar_wire::ErrorCode;
 pub use records::TopicRecord;
 
 use super::blocking::wait_until;
@@ -137,7 +139,7 @@ impl Cluster {
         let leader = picture.partition(topic, index).and_then(|p| p.leader);
         leader.ok_or_else(|| {
             let failure = Failure {
-                name: "UNKNOWN_TOPIC_OR_PARTITION (3)".into(),
+                name: failure_name(ErrorCode::UnknownTopicOrPartition),
                 what: "there is no such partition".into(),
                 what_to_do: "Create the topic first".into(),
             };

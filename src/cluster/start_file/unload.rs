@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use klar_base::ids::Offset;
-use klar_client::{Consumer, ConsumerConfig, Fetched};
+use klar_client::{Consumer, ConsumerConfig, Fetched, failure_name};
 use klar_formats::FileRecord;
 use klar_inspect::{ClusterSnapshot, Failure, Place, TopicSnapshot};
+use klar_wire::ErrorCode;
 use klar_wire::records::MAX_DECOMPRESSED_BYTES;
 
 use super::CLIENT_ID;
@@ -51,7 +52,7 @@ pub async fn whole(way: &Way, topic: &str) -> Result<Unloaded, Failure> {
     let picture = way.until_led(is_served).await?;
     let Some(topic) = picture.topic(topic) else {
         return Err(Failure {
-            name: "UNKNOWN_TOPIC_OR_PARTITION (3)".into(),
+            name: failure_name(ErrorCode::UnknownTopicOrPartition),
             what: "there is no such topic".into(),
             what_to_do: "Create it first".into(),
         });

@@ -500,7 +500,7 @@ fn wrong_failure(plan: &ImportPlan, refusal: &RecordRefusal) -> Failure {
         ..wrong.clone()
     };
     Failure {
-        name: refusal.name.into(),
+        name: refusal.name.to_string(),
         what: format!("{}, {about}", name_of(&plan.file)),
         what_to_do: capitalized(&wrong.remedy),
     }

@@ -5,10 +5,12 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{PartitionIndex, Time};
-use klar_client::Codec;
+use klar_client::{Codec, failure_name};
 use klar_formats::{FileRecord, Wrong};
 use klar_inspect::amounts::{count, counted};
 use klar_inspect::{ClusterSnapshot, Column, ColumnUse, Compression};
+use klar_state::metadata::configs::BROKER_ROWS;
+use klar_wire::ErrorCode;
 use klar_wire::records::{BatchBuilder, BatchHeader};
 
 /// The largest record that is sent, before compression. Brokers usually take less.
@@ -16,23 +18,17 @@ pub const MAX_RECORD_BYTES: usize = 16 * 1024 * 1024;
 /// Partitions that a missing topic gets at most because a file names them.
 const MAX_CREATED_PARTITIONS: i32 = 1_000;
 
-/// Kafka's defaults of the broker configurations that are checked.
-const KAFKA_DEFAULTS: [(&str, &str); 2] = [
-    ("message.max.bytes", "1048588"),
-    ("log.message.timestamp.after.max.ms", "3600000"),
-];
-
 /// A record that cannot be read or that the topic would refuse.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecordRefusal {
     /// The name of the failure: Kafka's error where a broker would answer with one.
-    pub name: &'static str,
+    pub name: Box<str>,
     pub wrong: Wrong,
 }
 
 impl From<Wrong> for RecordRefusal {
     fn from(wrong: Wrong) -> RecordRefusal {
-        let name = "WRONG_RECORD";
+        let name = "WRONG_RECORD".into();
         RecordRefusal { name, wrong }
     }
 }
@@ -66,12 +62,14 @@ impl TopicLimits {
 
     /// The limits of a new topic in a cluster with Kafka's defaults.
     pub fn by_default(topic: &str, time: Time) -> TopicLimits {
-        let defaults = KAFKA_DEFAULTS.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let defaults = BROKER_ROWS
+            .iter()
+            .filter_map(|row| Some((row.name.to_owned(), row.default?.to_owned())));
         let snapshot = ClusterSnapshot {
             time,
             ..ClusterSnapshot::default()
         };
-        TopicLimits::after_changes(&snapshot, topic, &BTreeMap::new(), &defaults.into())
+        TopicLimits::after_changes(&snapshot, topic, &BTreeMap::new(), &defaults.collect())
     }
 
     /// The limits of a topic with changes to its own and to the brokers' configurations, which a snapshot may not show yet.
@@ -214,7 +212,8 @@ impl TopicLimits {
         }
         let why = format!("the record has no key, and {} is compacted", self.topic);
         let remedy = "give each record a key".to_owned();
-        Err(refusal("INVALID_RECORD (87)", record, why, remedy))
+        let name = failure_name(ErrorCode::InvalidRecord);
+        Err(refusal(&name, record, why, remedy))
     }
 
     fn check_timestamp(&self, record: &FileRecord) -> Result<(), RecordRefusal> {
@@ -231,7 +230,8 @@ impl TopicLimits {
             self.topic
         );
         let remedy = format!("raise {config} of the topic");
-        let mut refusal = refusal("INVALID_TIMESTAMP (32)", record, why, remedy);
+        let name = failure_name(ErrorCode::InvalidTimestamp);
+        let mut refusal = refusal(&name, record, why, remedy);
         if let Some((column, first)) = &self.timestamp_remedy {
             refusal.wrong.column = Some(column.clone());
             refusal.wrong.remedy = format!("{first}, or {}", refusal.wrong.remedy);
@@ -280,7 +280,8 @@ impl TopicLimits {
             Compression::None => format!("raise {config}, or use compression"),
             _ => format!("raise {config}"),
         };
-        Err(refusal("MESSAGE_TOO_LARGE (10)", record, why, remedy))
+        let name = failure_name(ErrorCode::MessageTooLarge);
+        Err(refusal(&name, record, why, remedy))
     }
 }
 
@@ -291,7 +292,7 @@ fn stored_codec(compression_type: &str) -> Option<Codec> {
     }
 }
 
-fn refusal(name: &'static str, record: &FileRecord, why: String, remedy: String) -> RecordRefusal {
+fn refusal(name: &str, record: &FileRecord, why: String, remedy: String) -> RecordRefusal {
     let wrong = Wrong {
         line: record.line,
         column: None,
@@ -299,5 +300,6 @@ fn refusal(name: &'static str, record: &FileRecord, why: String, remedy: String)
         why,
         remedy,
     };
+    let name = name.into();
     RecordRefusal { name, wrong }
 }
