@@ -205,6 +205,7 @@ impl Scripted {
         let asked = describe_producers::DescribeProducersRequest::decode(r, version).unwrap();
         let topic = &asked.topics[0];
         let index = topic.partition_indexes[0];
+        let error = self.coordinator.error(ApiKey::DescribeProducers);
         let open = self.coordinator.of(&topic.name, index);
         let open = open.filter(|s| s.marker.is_none());
         let producer = |s: &Span| describe_producers::ProducerState {
@@ -219,6 +220,7 @@ impl Scripted {
                 name: topic.name.clone(),
                 partitions: vec![describe_producers::PartitionResponse {
                     partition_index: index,
+                    error_code: error.map_or(0, ErrorCode::code),
                     active_producers: open.map(producer).collect(),
                     ..Default::default()
                 }],
@@ -599,6 +601,25 @@ fn an_admin_ends_a_hanging_transaction_where_it_begins_and_nowhere_else() {
     assert_eq!(error, CallError::broker(3, Some(why.into())));
     assert!(aborted(&mut rig, hanging(0)).unwrap().was_open);
     assert_eq!(shown(&mut rig, Isolation::ReadCommitted, 3), values(0..0));
+}
+
+#[test]
+fn aborting_a_hanging_transaction_retries_after_a_coordinator_error_from_the_leader() {
+    let (mut rig, mut producer) = ready();
+    write(&mut rig, &mut producer, 0..2);
+    let errors = [
+        ErrorCode::NotCoordinator,
+        ErrorCode::CoordinatorNotAvailable,
+    ];
+    rig.cluster
+        .coordinator
+        .fail_next(ApiKey::DescribeProducers, &errors);
+    let hanging = AbortRequest::Hanging {
+        topic: "t".into(),
+        partition: PartitionIndex(0),
+        first: Offset(0),
+    };
+    assert!(aborted(&mut rig, hanging).unwrap().was_open);
 }
 
 #[test]

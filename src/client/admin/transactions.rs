@@ -269,7 +269,10 @@ impl TransactionAdmin {
     /// The coordinator is not there any more.
     fn look_elsewhere(&mut self, now: Time) {
         self.try_again(now, "no connection to the coordinator");
-        if let Some(task) = self.tasks.front_mut() {
+        // A hanging transaction has no coordinator to look for: `try_again` has sent it back to the partition's leader.
+        if let Some(task) = self.tasks.front_mut()
+            && matches!(task.request, AbortRequest::OfId(_))
+        {
             task.step = Step::Find;
         }
     }
