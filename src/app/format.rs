@@ -5,9 +5,9 @@
 
 use std::sync::OnceLock;
 
-use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
+use jiff::{Timestamp, Zoned};
 use klar_base::ids::Time;
 pub use klar_inspect::amounts::{bytes, count, counted};
 
@@ -110,11 +110,10 @@ pub fn civil(ms: i64) -> Option<DateTime> {
     Some(zone().to_datetime(moment))
 }
 
-/// Milliseconds since the Unix epoch when calendar and clock in this zone show this. Where the clock is turned back and
-/// shows a time twice, the first one.
-pub fn from_civil(shown: DateTime) -> i64 {
-    let moment = zone().to_ambiguous_timestamp(shown).compatible();
-    moment.map_or(i64::MAX, Timestamp::as_millisecond)
+/// Converts a timestamp to the window's time zone. One that is out of range becomes the Unix epoch.
+pub fn in_local_zone(ms: i64) -> Zoned {
+    let timestamp = Timestamp::from_millisecond(ms).unwrap_or_default();
+    timestamp.to_zoned(zone().clone())
 }
 
 /// Name of the zone at a moment: `UTC`, `CET`.

@@ -5,3 +5,4 @@
 pub mod ids;
 pub mod links;
 pub mod plants;
+pub mod typed_time;

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args, ValueEnum};
 use klar_base::ids::{Offset, PartitionIndex};
+use klar_base::typed_time::parse_time;
 use klar_cluster::control::{Ask, Heard};
 use klar_formats::{FileForm, file_form};
 use klar_inspect::{Command, ExportEnd, ExportPlan, FileFormat, Isolation, one_line};
@@ -156,19 +157,8 @@ fn isolation(text: &str) -> Result<Isolation, String> {
 }
 
 /// A moment in milliseconds since the Unix epoch. One without a time zone is meant in that of this machine.
-pub fn moment(text: &str) -> Result<i64, String> {
-    if let Ok(ms) = text.parse() {
-        return Ok(ms);
-    }
-    if let Ok(moment) = text.parse::<jiff::Timestamp>() {
-        return Ok(moment.as_millisecond());
-    }
-    let local = text.parse::<jiff::civil::DateTime>();
-    let local = local.and_then(|local| local.to_zoned(jiff::tz::TimeZone::system()));
-    match local {
-        Ok(moment) => Ok(moment.timestamp().as_millisecond()),
-        Err(_) => Err("write it as 2026-01-31T12:00:00Z or \"2026-01-31 12:00\"".into()),
-    }
+pub fn moment(text: &str) -> Result<i64, &'static str> {
+    parse_time(text, &jiff::Zoned::now())
 }
 
 #[cfg(test)]
@@ -180,20 +170,5 @@ mod tests {
         assert_eq!(isolation("read_committed"), Ok(Isolation::ReadCommitted));
         let refused = isolation("committed").unwrap_err();
         assert_eq!(refused, "write read_uncommitted or read_committed");
-    }
-
-    #[test]
-    fn moments_are_read_as_people_and_programs_write_them() {
-        let noon = Ok(1_769_860_800_000);
-        assert_eq!(moment("2026-01-31T12:00:00Z"), noon);
-        assert_eq!(moment("2026-01-31T13:00:00+01:00"), noon);
-        assert_eq!(moment("1769860800000"), noon);
-        let hour = |text| moment(text).unwrap();
-        assert_eq!(
-            hour("2026-01-31 13:00") - hour("2026-01-31 12:00"),
-            3_600_000
-        );
-        assert_eq!(moment("2026-01-31"), moment("2026-01-31 00:00"));
-        assert!(moment("noon").is_err());
     }
 }

@@ -280,8 +280,7 @@ impl ConsumeForm {
             }
             From::Time => {
                 let at = parse_time(&self.time, now.as_ms());
-                let wrong = "Time: type one, such as 22:15 or 2026-11-21 22:15";
-                ReadFrom::TimeMs(at.ok_or(wrong)?)
+                ReadFrom::TimeMs(at.map_err(|why| format!("Time: {why}"))?)
             }
         };
         Ok(ConsumerReads::Standalone {

@@ -7,7 +7,6 @@ use klar_inspect::{
 };
 
 use super::number::number;
-use super::records::NO_TIME;
 use crate::query::time::parse_time;
 
 /// Rules in one form.
@@ -128,7 +127,7 @@ impl SliceForm {
     }
 
     pub fn plan(&self, now_ms: i64) -> Result<CopyPlan, String> {
-        let time = |text| typed(text).map(|text| parse_time(text, now_ms).ok_or(NO_TIME));
+        let time = |text| typed(text).map(|text| parse_time(text, now_ms));
         let (from_ms, until_ms) = (
             time(&self.from).transpose()?,
             time(&self.until).transpose()?,

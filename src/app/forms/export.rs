@@ -6,7 +6,7 @@ use klar_base::ids::{Offset, PartitionIndex};
 use klar_formats::RecordWriter;
 use klar_inspect::{BrowseFrom, BrowseQuery, ExportEnd, ExportPlan, FileFormat, TopicSnapshot};
 
-use super::records::{NO_OFFSET, NO_TIME, parse_offset};
+use super::records::{NO_OFFSET, parse_offset};
 use crate::query::time::parse_time;
 
 /// What a file of records can be, with the ending of its name.
@@ -74,7 +74,7 @@ impl End {
         Ok(match self.kind {
             EndKind::Log => ExportEnd::Log,
             EndKind::Offset => ExportEnd::Offset(parse_offset(&self.offset).ok_or(NO_OFFSET)?),
-            EndKind::Time => ExportEnd::TimeMs(parse_time(&self.time, now_ms).ok_or(NO_TIME)?),
+            EndKind::Time => ExportEnd::TimeMs(parse_time(&self.time, now_ms)?),
         })
     }
 }

@@ -40,9 +40,8 @@ impl Default for RecordsChoices {
     }
 }
 
-/// What is said where an offset or a time cannot be read.
+/// What is said where an offset cannot be read.
 pub const NO_OFFSET: &str = "An offset is a whole number, such as 1,042.";
-pub const NO_TIME: &str = "A time is 14:05, 2026-11-22 14:05:30.250 or milliseconds since 1970.";
 
 /// Where reading records begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -68,7 +67,7 @@ pub fn query(
         BrowseStart::Earliest => BrowseFrom::Earliest,
         BrowseStart::LiveTail => BrowseFrom::LiveTail,
         BrowseStart::Offset => BrowseFrom::Offset(parse_offset(&choices.offset).ok_or(NO_OFFSET)?),
-        BrowseStart::Time => BrowseFrom::TimeMs(parse_time(&choices.time, now_ms).ok_or(NO_TIME)?),
+        BrowseStart::Time => BrowseFrom::TimeMs(parse_time(&choices.time, now_ms)?),
     };
     Ok(BrowseQuery {
         topic: topic.to_owned(),

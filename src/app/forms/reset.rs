@@ -59,7 +59,7 @@ impl ResetForm {
 
     /// The moment that is typed.
     pub fn time_ms(&self, now: Time) -> Option<i64> {
-        parse_time(&self.time, now.as_ms())
+        parse_time(&self.time, now.as_ms()).ok()
     }
 
     /// Where offsets go; an error says what is missing.

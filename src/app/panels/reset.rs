@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use egui::{ComboBox, Frame, Label, Panel, RichText, Role, ScrollArea, Ui, WidgetInfo, vec2};
+use klar_base::typed_time::INVALID_TIME;
 use klar_inspect::{
     ClusterSnapshot, Command, Failure, GroupMember, GroupSnapshot, Place, ResetRow, shell_word,
 };
@@ -123,7 +124,7 @@ fn where_to(ui: &mut Ui, scene: &Scene<'_>, form: &mut ResetForm) {
         }
     }
     let missing = match (form.how, form.time_ms(scene.now)) {
-        (How::Time, None) => Some("Type a time, such as 22:15 or 2026-11-21 22:15."),
+        (How::Time, None) => Some(INVALID_TIME),
         _ => form.to(scene.picture).err(),
     };
     if let Some(missing) = missing {

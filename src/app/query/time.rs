@@ -1,41 +1,23 @@
-//! Times as people type them.
+//! Times in the window's text fields.
 
-use jiff::civil::{Date, Time};
+use klar_base::typed_time::{self, INVALID_TIME};
 
-use crate::format::{civil, from_civil};
+use crate::format::in_local_zone;
 
-/// First and last year of a date that is read.
-const YEARS: std::ops::RangeInclusive<i16> = 1970..=9998;
-/// Digits from which on a number is milliseconds since 1970, and not a year.
-const LEAST_DIGITS: usize = 9;
+/// The fewest digits that a field takes as milliseconds since 1970.
+const MIN_TIMESTAMP_DIGITS: usize = 9;
 
-/// Milliseconds since 1970 from a time of day (today's), a date, both, or the number itself.
-pub fn parse_time(text: &str, now_ms: i64) -> Option<i64> {
+/// Parses a field with [`typed_time::parse_time`], in the window's time zone.
+///
+/// Fields are parsed at every keystroke, so a short number is an unfinished `14:05` or `2026-11-22`. Taking it as a time in
+/// 1970 would offer to reset a group to the start of its log.
+pub fn parse_time(text: &str, now_ms: i64) -> Result<i64, &'static str> {
     let text = text.trim();
-    if text.len() >= LEAST_DIGITS && text.bytes().all(|byte| byte.is_ascii_digit()) {
-        return text.parse().ok();
+    let number = text.parse::<i64>();
+    if number.is_ok_and(|ms| ms < 0 || text.len() < MIN_TIMESTAMP_DIGITS) {
+        return Err(INVALID_TIME);
     }
-    let (date, time) = match text.split_once([' ', 'T']) {
-        Some((date, time)) => (parse_date(date)?, parse_time_of_day(time.trim())?),
-        None if text.contains(':') => (civil(now_ms)?.date(), parse_time_of_day(text)?),
-        None => (parse_date(text)?, Time::midnight()),
-    };
-    Some(from_civil(date.to_datetime(time)))
-}
-
-/// `2026-11-22`.
-fn parse_date(text: &str) -> Option<Date> {
-    let date = Date::strptime("%Y-%m-%d", text).ok();
-    date.filter(|date| YEARS.contains(&date.year()))
-}
-
-/// `14:05`, `14:05:30` or `14:05:30.250`.
-fn parse_time_of_day(text: &str) -> Option<Time> {
-    let text = text.replace(',', ".");
-    let forms = ["%H:%M:%S%.f", "%H:%M"].into_iter();
-    forms
-        .filter_map(|form| Time::strptime(form, &text).ok())
-        .next()
+    typed_time::parse_time(text, &in_local_zone(now_ms))
 }
 
 #[cfg(test)]
@@ -43,26 +25,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_read_in_every_form_the_window_writes() {
+    fn a_field_takes_what_the_window_writes_but_no_unfinished_time() {
         let now = 1_795_307_825_413;
-        for (text, expected) in [
-            ("2026-11-22 00:37:05.413", Some(now)),
-            ("2026-11-22T00:37:05.413", Some(now)),
-            ("00:37:05.413", Some(now)),
-            ("00:37:05", Some(now - 413)),
-            ("00:37", Some(now - 5_413)),
-            ("00:37:05.4", Some(now - 13)),
-            ("1795307825413", Some(now)),
-            ("1970-01-01", Some(0)),
-            ("2000-02-29", Some(951_782_400_000)),
-            ("2001-02-29", None),
-            ("24:00", None),
-            ("12:60", None),
-            ("12:00:00:00", None),
-            ("yesterday", None),
-            ("", None),
-        ] {
-            assert_eq!(parse_time(text, now), expected, "{text}");
+        for text in ["2026-11-22 00:37:05.413", "00:37:05.413", "1795307825413"] {
+            assert_eq!(parse_time(text, now), Ok(now), "{text}");
+        }
+        for text in ["14", "2026", "20261122", "-1"] {
+            assert_eq!(parse_time(text, now), Err(INVALID_TIME), "{text}");
         }
     }
 }

@@ -4,7 +4,10 @@
 
 use std::ops::Range;
 
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
 use klar_base::ids::{Offset, PartitionIndex};
+use klar_base::typed_time::parse_time;
 use klar_inspect::{
     Acks, AutoOffsetReset, ClassicAssignor, Command, CommitWhen, Compression, ConsumerPlan,
     ConsumerReads, Isolation, MemberPlan, MemberProtocol, PartitionBy, ProducerPlan,
@@ -15,7 +18,6 @@ use serde::Deserialize;
 use toml::Spanned;
 
 use super::format::{StartConsumers, Wrong};
-use super::records::moment;
 use super::values::{Pairs, Setting};
 
 /// Kafka's `session.timeout.ms`, milliseconds.
@@ -355,9 +357,13 @@ fn read_from(text: &str) -> Result<ReadFrom, String> {
     Ok(match text {
         "earliest" => ReadFrom::Earliest,
         "latest" => ReadFrom::Latest,
-        other => match other.parse() {
+        other => match other.trim().parse() {
             Ok(offset) => ReadFrom::Offset(Offset(offset)),
-            Err(_) => ReadFrom::TimeMs(moment(other)?),
+            // A start file must mean the same on every machine, so its local time is UTC, as for its records.
+            Err(_) => ReadFrom::TimeMs(parse_time(
+                other,
+                &Timestamp::now().to_zoned(TimeZone::UTC),
+            )?),
         },
     })
 }

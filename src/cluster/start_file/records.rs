@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use klar_base::ids::{PartitionIndex, Time, partition_for_key};
+use klar_base::ids::{PartitionIndex, partition_for_key};
 use klar_formats::{
     ColumnOptions, FileRecord, PreparedReader, ReadOptions, RecordReader, UNKNOWN_KEY,
     exact_record, reader_by_name,
@@ -279,15 +279,6 @@ fn prepare(
         notes: sample.notes,
         columns: sample.reading.columns.unwrap_or_default(),
         looks_like_table: false,
-    })
-}
-
-/// Milliseconds since the Unix epoch, from such a number or from `2026-01-31T12:00:00Z`.
-pub fn moment(text: &str) -> Result<i64, String> {
-    let number = text.parse().ok();
-    let moment = number.or_else(|| Time::from_iso(text).map(Time::as_ms));
-    moment.ok_or_else(|| {
-        format!("{text} is no moment: write 2026-01-31T12:00:00Z, or milliseconds since 1970")
     })
 }
 

@@ -168,6 +168,10 @@ fn a_toml_date_is_a_timestamp() {
         consumer("2026-12-26T05:00:00Z"),
         consumer("'2026-12-26T05:00:00Z'")
     );
+    assert_eq!(
+        consumer("2026-12-26T05:00:00Z"),
+        consumer("'2026-12-26 05:00'")
+    );
 }
 
 #[test]
