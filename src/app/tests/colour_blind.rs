@@ -22,7 +22,7 @@ use klar_inspect::BrokerState;
 use crate::cluster::show;
 use crate::fixture::Fixture;
 use crate::raster::Raster;
-use crate::rig::{SIZES, file, open, pictures_are_wanted};
+use crate::rig::{SIZES, file, open};
 use crate::three_brokers::{self, DEAD};
 
 /// CIE76 difference from which two colours are taken for different at a glance; 2.3 can just be noticed.
@@ -429,11 +429,8 @@ fn a_simulation_keeps_greys_and_confuses_what_it_should() {
     assert!(deuteranopia < all / 2.0, "{deuteranopia:.0} of {all:.0}");
 }
 
-/// Writes how the cluster looks to those who lack a kind of cone, if pictures are wanted.
+/// Writes how the cluster looks to those who lack a kind of cone.
 fn act(name: &str, fixture: &Fixture, selection: &Selection) {
-    if !pictures_are_wanted() {
-        return;
-    }
     for dark in [true, false] {
         let mut window = open(fixture, SIZES[0], dark, |_| {});
         show(&mut window);
@@ -453,6 +450,7 @@ fn act(name: &str, fixture: &Fixture, selection: &Selection) {
 }
 
 #[test]
+#[ignore = "only writes screenshots for a person to judge: make pictures runs it"]
 fn pictures_of_the_cluster_as_others_see_it() {
     let dead = Selection::Broker(DEAD);
     act("cluster-faults", &three_brokers::shop(), &dead);

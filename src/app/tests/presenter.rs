@@ -10,7 +10,7 @@ use klar_inspect::Command;
 use crate::fixture::Fixture;
 use crate::legible::faults;
 use crate::lessons::at_a_question;
-use crate::rig::{Window, open, pictures_are_wanted, press_on_view, save};
+use crate::rig::{Window, look_at, open, press_on_view};
 use crate::three_brokers;
 
 /// A lecture hall's and a meeting room's.
@@ -165,9 +165,6 @@ fn a_click_is_ringed_for_a_moment() {
 
 #[test]
 fn presenter_in_both_themes_on_both_projectors() {
-    if !pictures_are_wanted() {
-        return;
-    }
     for dark in [true, false] {
         for size in PROJECTORS {
             let mut window = present(&three_brokers::shop(), size, dark);
@@ -176,11 +173,11 @@ fn presenter_in_both_themes_on_both_projectors() {
                 .state_mut()
                 .select(Selection::Broker(BrokerId(3)));
             press_on_view(&mut window, Modifiers::SHIFT, Key::K);
-            save(&mut window, "presenter", dark, size);
+            look_at(&mut window, "presenter", dark, size);
             let mut window = at_a_question(size, dark);
             window.key_press(Key::F5);
             window.run();
-            save(&mut window, "presenter-lesson", dark, size);
+            look_at(&mut window, "presenter-lesson", dark, size);
         }
     }
     assert_eq!(
