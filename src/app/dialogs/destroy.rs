@@ -8,7 +8,7 @@ use crate::query::loss::{Loss, Named};
 use crate::scene::Scene;
 use crate::state::Dialog;
 use crate::theme::{self, Theme, size, space};
-use crate::widgets::{self, Cell, Column};
+use crate::widgets::{self, Cell, Column, DataTable};
 
 const COLUMNS: &[Column] = &[
     Column::text("what"),
@@ -116,7 +116,7 @@ fn changes(ui: &mut Ui, loss: &Loss) {
     let bad = Theme::of(ui).bad;
     ui.scope(|ui| {
         ui.spacing_mut().item_spacing.y = 0.0;
-        widgets::table_header(ui, COLUMNS);
+        DataTable::plain(COLUMNS).header(ui);
         let height = size::ROW * ROWS_SHOWN.min(loss.rows.len() as f32);
         let area = ScrollArea::vertical()
             .max_height(height)
@@ -129,7 +129,7 @@ fn changes(ui: &mut Ui, loss: &Loss) {
                     Cell::mono(after).color(bad),
                 ];
                 let said = format!("{what}: before {before}, after {after}");
-                widgets::table_row(ui, COLUMNS, &cells, false, &said);
+                DataTable::plain(COLUMNS).row(ui, &cells, false, &said);
             }
         });
     });

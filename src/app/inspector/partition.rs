@@ -15,7 +15,7 @@ use crate::query::reported::{self, number, or_unknown};
 use crate::scene::Scene;
 use crate::state::Selection;
 use crate::theme::Theme;
-use crate::widgets::{Cell, Column};
+use crate::widgets::{Cell, Column, DataTable};
 use crate::{format, widgets};
 
 const COLUMNS: &[Column] = &[
@@ -202,7 +202,7 @@ fn replicas(ui: &mut Ui, scene: &mut Scene<'_>, partition: &PartitionSnapshot) {
     widgets::divider(ui);
     widgets::heading(ui, "Replicas");
     let theme = Theme::of(ui);
-    widgets::table_header(ui, COLUMNS);
+    DataTable::plain(COLUMNS).header(ui);
     for replica in &partition.replicas {
         let role = ReplicaRole::of(partition, replica);
         let ink = role_ink(role, theme);
@@ -223,7 +223,10 @@ fn replicas(ui: &mut Ui, scene: &mut Scene<'_>, partition: &PartitionSnapshot) {
             replica.broker,
             role.word()
         );
-        if widgets::table_row(ui, COLUMNS, &cells, false, &name).clicked() {
+        if DataTable::plain(COLUMNS)
+            .row(ui, &cells, false, &name)
+            .clicked()
+        {
             scene.state.select(Selection::Broker(replica.broker));
         }
     }

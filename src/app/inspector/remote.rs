@@ -15,7 +15,7 @@ use crate::query::reported::{self, number, or_dash, or_unknown};
 use crate::scene::Scene;
 use crate::state::Selection;
 use crate::theme::Theme;
-use crate::widgets::{self, Cell, Column, Facts};
+use crate::widgets::{self, Cell, Column, DataTable, Facts};
 
 const REPLICAS: &[Column] = &[
     Column::fixed("broker", 48.0),
@@ -117,7 +117,7 @@ pub(super) fn replicas(ui: &mut Ui, scene: &mut Scene<'_>, partition: &Partition
     });
     widgets::divider(ui);
     widgets::heading(ui, "Replicas");
-    widgets::table_header(ui, REPLICAS);
+    DataTable::plain(REPLICAS).header(ui);
     let theme = Theme::of(ui);
     for replica in &partition.replicas {
         let role = ReplicaRole::of(partition, replica);
@@ -126,14 +126,9 @@ pub(super) fn replicas(ui: &mut Ui, scene: &mut Scene<'_>, partition: &Partition
             Cell::text(role.word()).color(super::partition::role_ink(role, theme)),
             Cell::mono(or_dash(replica.size.map(|size| format::bytes(size.bytes)))),
         ];
-        if widgets::table_row(
-            ui,
-            REPLICAS,
-            &cells,
-            false,
-            &widgets::spoken(REPLICAS, &cells),
-        )
-        .clicked()
+        if DataTable::plain(REPLICAS)
+            .row(ui, &cells, false, &widgets::spoken(REPLICAS, &cells))
+            .clicked()
         {
             scene.state.select(Selection::Broker(replica.broker));
         }

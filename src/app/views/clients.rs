@@ -15,7 +15,7 @@ use crate::query::replicas::is_peer;
 use crate::scene::Scene;
 use crate::state::{ClientsTab, Dialog, Selection, ViewKey};
 use crate::theme::{Theme, size, space};
-use crate::widgets::{self, Cell, Column, Keyed};
+use crate::widgets::{self, Cell, Column, DataTable, Keyed};
 
 mod doctor;
 mod transactions;
@@ -171,7 +171,7 @@ pub fn connections(ui: &mut Ui, scene: &mut Scene<'_>, shown: &[&ConnectionSnaps
     scene.focus.counters = true;
     let picture = scene.picture.clone();
     let groups = groups_of(&picture);
-    widgets::table_header(ui, CONNECTIONS);
+    DataTable::plain(CONNECTIONS).header(ui);
     let current = match scene.state.selection {
         Selection::Connection(broker, id) => {
             let is = |c: &&ConnectionSnapshot| (c.broker, c.id) == (broker, id);
@@ -308,7 +308,10 @@ fn row(ui: &mut Ui, scene: &mut Scene<'_>, drawn: &Drawn<'_>) {
     if !names.is_empty() {
         said.push_str(&format!(", in {}", names.join(", ")));
     }
-    if widgets::table_row(ui, CONNECTIONS, &cells, drawn.selected, &said).clicked() {
+    if DataTable::plain(CONNECTIONS)
+        .row(ui, &cells, drawn.selected, &said)
+        .clicked()
+    {
         let selection = Selection::Connection(connection.broker, connection.id);
         scene.state.select(selection);
     }
@@ -334,7 +337,7 @@ fn producers(ui: &mut Ui, scene: &mut Scene<'_>) {
     }
     ui.scope(|ui| {
         ui.spacing_mut().item_spacing.y = 0.0;
-        widgets::table_header(ui, PRODUCERS);
+        DataTable::plain(PRODUCERS).header(ui);
         for producer in &picture.producers {
             producer_row(ui, scene, producer);
         }
@@ -349,7 +352,7 @@ fn own_consumers(ui: &mut Ui, scene: &mut Scene<'_>) {
     }
     ui.scope(|ui| {
         ui.spacing_mut().item_spacing.y = 0.0;
-        widgets::table_header(ui, CONSUMERS);
+        DataTable::plain(CONSUMERS).header(ui);
         for consumer in &picture.consumers {
             consumer_row(ui, scene, consumer);
         }
@@ -382,7 +385,10 @@ fn consumer_row(ui: &mut Ui, scene: &mut Scene<'_>, consumer: &ConsumerSnapshot)
         Cell::mono(lag.map_or(String::new(), format::signed)),
     ];
     let said = format!("Consumer {}", consumer.id);
-    if widgets::table_row(ui, CONSUMERS, &cells, selected, &said).clicked() {
+    if DataTable::plain(CONSUMERS)
+        .row(ui, &cells, selected, &said)
+        .clicked()
+    {
         scene.state.select(Selection::Consumer(consumer.id));
     }
 }
@@ -409,7 +415,10 @@ fn producer_row(ui: &mut Ui, scene: &mut Scene<'_>, producer: &ProducerSnapshot)
         },
     ];
     let said = format!("Producer {}", producer.plan.name);
-    if widgets::table_row(ui, PRODUCERS, &cells, selected, &said).clicked() {
+    if DataTable::plain(PRODUCERS)
+        .row(ui, &cells, selected, &said)
+        .clicked()
+    {
         scene.state.select(Selection::Producer(producer.id));
     }
 }

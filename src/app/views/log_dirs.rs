@@ -13,7 +13,7 @@ use crate::query::reported::{self, at_least, or_dash};
 use crate::scene::Scene;
 use crate::state::Selection;
 use crate::theme::{Theme, size, space};
-use crate::widgets::{self, Cell, Column};
+use crate::widgets::{self, Cell, Column, DataTable};
 
 const DIRS: &[Column] = &[
     Column::fixed("broker", 48.0),
@@ -141,10 +141,9 @@ impl LogDirs {
             .iter()
             .filter_map(|tally| tally.bytes)
             .fold(0, u64::saturating_add);
-        let keyed = widgets::table(
+        let keyed = DataTable::plain(TOPICS).show_as_list(
             ui,
             "topics by size",
-            TOPICS,
             self.ordered.len(),
             current,
             |index| {
@@ -182,12 +181,14 @@ fn topic_cells(topic: &TopicSnapshot, bytes: Option<u64>, all: u64) -> Vec<Cell>
 /// Draws a table of log directories, no higher than its rows.
 pub fn directories(ui: &mut Ui, scene: &mut Scene<'_>, dirs: &[(BrokerId, &LogDir)]) {
     ui.spacing_mut().item_spacing.y = 0.0;
-    widgets::table_header(ui, DIRS);
+    DataTable::plain(DIRS).header(ui);
     let area = egui::ScrollArea::vertical().id_salt("log directories");
     area.show_rows(ui, size::ROW, dirs.len(), |ui, visible| {
         for (broker, dir) in &dirs[visible] {
             let cells = dir_cells(*broker, dir, Theme::of(ui));
-            if widgets::table_row(ui, DIRS, &cells, false, &widgets::spoken(DIRS, &cells)).clicked()
+            if DataTable::plain(DIRS)
+                .row(ui, &cells, false, &widgets::spoken(DIRS, &cells))
+                .clicked()
             {
                 scene.state.select(Selection::Broker(*broker));
             }

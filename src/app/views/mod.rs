@@ -14,7 +14,6 @@ mod ordering;
 mod partitions;
 pub mod start;
 pub mod storage;
-pub mod table;
 pub mod timeline;
 pub mod topics;
 pub mod transactions;

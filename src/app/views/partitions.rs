@@ -10,7 +10,7 @@ use crate::query::reported::{self, number, or_dash};
 use crate::scene::Scene;
 use crate::state::Selection;
 use crate::theme::Theme;
-use crate::widgets::{self, Cell, Column};
+use crate::widgets::{Cell, Column, DataTable};
 
 /// A partition with its topic's name.
 pub type Place<'a> = (&'a str, &'a PartitionSnapshot);
@@ -79,7 +79,7 @@ pub fn draw<'a>(
     let key = |index: usize| place(index).map(|(topic, p)| (topic, p.index));
     let current = selected.and_then(|_| (0..count).find(|index| key(*index) == selected));
     let theme = Theme::of(ui);
-    let keyed = widgets::table(ui, salt, columns, count, current, |index| {
+    let keyed = DataTable::plain(columns).show_as_list(ui, salt, count, current, |index| {
         let Some(place) = place(index) else {
             return Vec::new();
         };

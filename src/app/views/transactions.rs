@@ -11,7 +11,7 @@ use crate::query::transactions::{
 use crate::scene::Scene;
 use crate::state::Selection;
 use crate::theme::{Theme, size};
-use crate::widgets::{self, Cell, Column, Keyed};
+use crate::widgets::{self, Cell, Column, DataTable, Keyed};
 
 const COLUMNS: &[Column] = &[
     Column::text("transaction"),
@@ -73,7 +73,7 @@ impl Line<'_> {
 /// Draws the table into the rest of the space.
 pub fn table(ui: &mut Ui, scene: &mut Scene<'_>, picture: &ClusterSnapshot, lines: &[Line<'_>]) {
     warning(ui, lines);
-    widgets::table_header(ui, COLUMNS);
+    DataTable::plain(COLUMNS).header(ui);
     let producers = Producers::of(picture);
     let chosen = scene.state.selection.clone();
     let is_current = |line: &Line<'_>| line.selection() == chosen;
@@ -87,7 +87,10 @@ pub fn table(ui: &mut Ui, scene: &mut Scene<'_>, picture: &ClusterSnapshot, line
             let line = &lines[index];
             let (cells, said) = cells(ui, picture, &producers, scene.now, line);
             let is_chosen = current == Some(index);
-            if widgets::table_row(ui, COLUMNS, &cells, is_chosen, &said).clicked() {
+            if DataTable::plain(COLUMNS)
+                .row(ui, &cells, is_chosen, &said)
+                .clicked()
+            {
                 scene.state.select(line.selection());
             }
         });

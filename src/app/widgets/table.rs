@@ -1,11 +1,20 @@
-//! Rows of cells under named columns, one line each, cut with an ellipsis.
+//! The table widget: rows of one-line cells under named columns.
+//!
+//! Cells are painted, not laid out, and each row is one control. A scrolling table builds only its visible rows, so ten
+//! thousand rows cost as much as ten. It keeps nothing but its scroll position: the caller owns selection and sort order.
+
+use std::fmt::Debug;
+use std::hash::Hash;
 
 use egui::{
-    Align, Color32, CornerRadius, FontId, Rect, Response, Role, Sense, Ui, WidgetInfo, pos2, vec2,
+    Align, Color32, CornerRadius, FontId, Id, Rect, Response, Role, ScrollArea, Sense, Shape,
+    Stroke, Ui, WidgetInfo, pos2, vec2,
 };
 
 use super::list::{Keyed, rows};
-use super::{elided, focus_ring, term};
+use super::{elided, focus_ring, key_mark, term};
+use crate::input::dropping;
+use crate::query::words;
 use crate::theme::{self, Theme, radius, size, space};
 
 /// One column of a table.
@@ -34,20 +43,16 @@ impl Column {
     /// A column of text of a fixed width.
     pub const fn fixed(name: &'static str, width: f32) -> Column {
         Column {
-            name,
             width: Some(width),
-            align: Align::Min,
-            goes: 0,
+            ..Column::text(name)
         }
     }
 
     /// A column of numbers.
     pub const fn number(name: &'static str, width: f32) -> Column {
         Column {
-            name,
-            width: Some(width),
             align: Align::Max,
-            goes: 0,
+            ..Column::fixed(name, width)
         }
     }
 
@@ -58,11 +63,24 @@ impl Column {
     }
 }
 
+/// The leading columns that fit into a width; at least one.
+pub fn fitting_columns(columns: &[Column], mut width: f32) -> &[Column] {
+    let fit = columns.iter().take_while(|column| {
+        width -= column.width.unwrap_or(0.0) + space::M;
+        width >= 0.0
+    });
+    &columns[..fit.count().max(1)]
+}
+
 /// One cell: its text, font and colour.
+#[derive(Default)]
 pub struct Cell {
     text: String,
     font: FontId,
     color: Option<Color32>,
+    mark: Option<Color32>,
+    sparkline: Option<Vec<f32>>,
+    drop_topic: Option<String>,
 }
 
 impl Cell {
@@ -71,16 +89,23 @@ impl Cell {
         Cell {
             text: text.into(),
             font: theme::body(),
-            color: None,
+            ..Cell::default()
         }
     }
 
     /// Numbers, offsets, ids, bytes.
     pub fn mono(text: impl Into<String>) -> Cell {
         Cell {
-            text: text.into(),
             font: theme::mono(),
-            color: None,
+            ..Cell::text(text)
+        }
+    }
+
+    /// Creates a small curve, scaled from 0 to the largest value. Screen readers get the description instead.
+    pub fn sparkline(values: Vec<f32>, description: &str) -> Cell {
+        Cell {
+            sparkline: Some(values),
+            ..Cell::text(description)
         }
     }
 
@@ -89,40 +114,33 @@ impl Cell {
         self.color = Some(color);
         self
     }
-}
 
-/// Space between columns, points.
-const GAP: f32 = space::L;
-/// The least a column of text is wide, as long as others can be left out.
-const TEXT_LEAST: f32 = 72.0;
+    /// Puts a small coloured square before the text.
+    pub fn marked(mut self, mark: Option<Color32>) -> Cell {
+        self.mark = mark;
+        self
+    }
 
-/// Where each column lies in `rect`; nowhere if it is left out.
-fn places(rect: Rect, columns: &[Column]) -> Vec<Option<Rect>> {
-    let inner = rect.shrink2(vec2(space::S, 0.0));
-    let stays = |column: &Column, gone: u8| column.goes == 0 || column.goes > gone;
-    // What a column of text gets once so many are gone.
-    let share = |gone: u8| {
-        let kept = || columns.iter().filter(|column| stays(column, gone));
-        let fixed: f32 = kept().filter_map(|column| column.width).sum();
-        let gaps = GAP * (kept().count().saturating_sub(1)) as f32;
-        let flexible = kept().filter(|c| c.width.is_none()).count().max(1);
-        ((inner.width() - fixed - gaps) / flexible as f32).max(0.0)
-    };
-    let last = columns.iter().map(|column| column.goes).max().unwrap_or(0);
-    let enough = (0..last).find(|gone| share(*gone) >= TEXT_LEAST);
-    let gone = enough.unwrap_or(last);
-    let share = share(gone);
-    let mut x = inner.left();
-    let place = |column: &Column| {
-        if !stays(column, gone) {
-            return None;
+    /// Sends files that are dropped anywhere on this cell's row to a topic.
+    pub fn takes_files(mut self, topic: &str) -> Cell {
+        self.drop_topic = Some(topic.to_owned());
+        self
+    }
+
+    /// Paints the cell and returns whether its text was cut.
+    fn paint(&self, ui: &Ui, mut place: Rect, align: Align) -> bool {
+        let color = self.color.unwrap_or(Theme::of(ui).text);
+        if let Some(values) = &self.sparkline {
+            paint_sparkline(ui, place, values, color);
+            return false;
         }
-        let width = column.width.unwrap_or(share);
-        let place = Rect::from_min_size(pos2(x, rect.top()), vec2(width, rect.height()));
-        x += width + GAP;
-        Some(place)
-    };
-    columns.iter().map(place).collect()
+        if let Some(mark) = self.mark {
+            key_mark(ui, place.left_center(), mark);
+            place.min.x += size::KEY_MARK + space::S;
+        }
+        let (_, cut) = put(ui, place, align, &self.text, self.font.clone(), color);
+        cut
+    }
 }
 
 /// Writes a text into its place; where it stands, and whether it was cut.
@@ -146,73 +164,17 @@ fn put(
     (stands, cut)
 }
 
-/// The names of the columns with a line under them; those that are terms are explained.
-pub fn table_header(ui: &mut Ui, columns: &[Column]) {
-    let theme = Theme::of(ui);
-    let (rect, header) =
-        ui.allocate_exact_size(vec2(ui.available_width(), size::ROW), Sense::hover());
-    for (place, column) in places(rect, columns).into_iter().zip(columns) {
-        let Some(place) = place else {
-            continue;
-        };
-        let font = theme::small();
-        let (text, _) = put(ui, place, column.align, column.name, font, theme.muted);
-        term::column_term(ui, text, header.id.with(column.name), column.name);
-    }
-    ui.painter()
-        .hline(rect.x_range(), rect.bottom(), theme.hairline());
-}
-
-/// One row; `name` is what it is called for those who cannot see it.
-pub fn table_row(
-    ui: &mut Ui,
-    columns: &[Column],
-    cells: &[Cell],
-    selected: bool,
-    name: &str,
-) -> Response {
-    let theme = Theme::of(ui);
-    let (rect, response) =
-        ui.allocate_exact_size(vec2(ui.available_width(), size::ROW), Sense::click());
-    response.widget_info(|| WidgetInfo::selected(Role::ListBoxOption, true, selected, name));
-    if !ui.is_rect_visible(rect) {
-        return response;
-    }
-    if selected || response.hovered() {
-        let ground = if selected {
-            theme.selected
-        } else {
-            theme.hover
-        };
-        let corner = CornerRadius::same(radius::CONTROL);
-        ui.painter().rect_filled(rect, corner, ground);
-    }
-    focus_ring(ui, &response, rect);
-    let mut hidden = None;
-    for ((place, column), cell) in places(rect, columns).into_iter().zip(columns).zip(cells) {
-        let Some(place) = place else {
-            continue;
-        };
-        let color = cell.color.unwrap_or(theme.text);
-        let (_, cut) = put(
-            ui,
-            place,
-            column.align,
-            &cell.text,
-            cell.font.clone(),
-            color,
-        );
-        let under = response
-            .hover_pos()
-            .is_some_and(|pointer| place.contains(pointer));
-        if cut && under {
-            hidden = Some(cell.text.clone());
-        }
-    }
-    match hidden {
-        Some(whole) => response.on_hover_text(whole),
-        None => response,
-    }
+fn paint_sparkline(ui: &Ui, place: Rect, values: &[f32], color: Color32) {
+    let place = place.shrink2(vec2(0.0, size::CURVE_MARGIN));
+    let largest = values.iter().copied().fold(1.0_f32, f32::max);
+    let step = place.width() / values.len().saturating_sub(1).max(1) as f32;
+    let point = |(index, value): (usize, &f32)| {
+        let x = place.left() + step * index as f32;
+        pos2(x, place.bottom() - place.height() * value / largest)
+    };
+    let points = values.iter().enumerate().map(point).collect();
+    let stroke = Stroke::new(size::LINE, color);
+    ui.painter().add(Shape::line(points, stroke));
 }
 
 /// A row's accessible name: each cell after its column's name.
@@ -224,39 +186,304 @@ pub fn spoken(columns: &[Column], cells: &[Cell]) -> String {
     each.collect::<Vec<_>>().join(", ")
 }
 
-/// A whole table that asks only for the cells in view. A click counts as a move, a double click as Enter.
-pub fn table(
-    ui: &mut Ui,
-    salt: &str,
-    columns: &[Column],
-    len: usize,
-    current: Option<usize>,
-    mut cells: impl FnMut(usize) -> Vec<Cell>,
-) -> Keyed {
-    table_header(ui, columns);
-    let mut clicked = None;
-    let keyed = rows(ui, salt, len, size::ROW, current, |ui, index| {
-        let cells = cells(index);
-        let row = table_row(
-            ui,
+/// The rows of [`DataTable::scrolling_rows`].
+#[derive(Default)]
+pub struct TableRows {
+    pub count: usize,
+    /// Which row is selected, if it is among them.
+    pub selected: Option<usize>,
+    /// Bring the selected row into sight.
+    pub reveal: bool,
+    /// Rows that came in above the first since the last frame: what is read stays where it is.
+    pub pushed: usize,
+}
+
+/// The width that a plain table keeps for each text column while it has other columns to hide, in points.
+const PLAIN_MIN_TEXT_WIDTH: f32 = 72.0;
+
+/// A table's columns and style.
+#[derive(Clone, Copy)]
+pub struct DataTable<'a> {
+    columns: &'a [Column],
+    is_ruled: bool,
+}
+
+impl<'a> DataTable<'a> {
+    /// Creates a table without lines between its rows.
+    ///
+    /// When it is too narrow, it hides the columns marked with [`Column::goes`] and then shrinks its text columns. A tooltip
+    /// shows text that was cut.
+    pub fn plain(columns: &'a [Column]) -> Self {
+        DataTable {
             columns,
-            &cells,
-            current == Some(index),
-            &spoken(columns, &cells),
-        );
-        if row.clicked() {
-            clicked = Some(Keyed {
-                moved: Some(index),
-                opened: row.double_clicked(),
-            });
+            is_ruled: false,
         }
-    });
-    clicked.unwrap_or(keyed)
+    }
+
+    /// Creates a denser table with a line under each row.
+    ///
+    /// When it is too narrow, its text columns keep a minimum width. It hides fixed columns instead, one by one from the right,
+    /// starting with those marked with [`Column::goes`]. The first column always stays.
+    pub fn ruled(columns: &'a [Column]) -> Self {
+        DataTable {
+            columns,
+            is_ruled: true,
+        }
+    }
+
+    /// Returns when a column is hidden, if ever. Lower ranks go first, and equal ranks go together.
+    fn hiding_rank(self, index: usize) -> Option<usize> {
+        let (column, count) = (&self.columns[index], self.columns.len());
+        let marked = (column.goes > 0).then_some(usize::from(column.goes));
+        if !self.is_ruled {
+            return marked;
+        }
+        let round = marked.unwrap_or(usize::from(u8::MAX));
+        (index > 0 && column.width.is_some()).then_some(round * count + (count - index))
+    }
+
+    /// Returns where each column lies in a row, or `None` for a hidden column.
+    fn places(self, row: Rect) -> Vec<Option<Rect>> {
+        let (gap, wanted_text_width, min_text_width) = if self.is_ruled {
+            (space::M, size::COLUMN_LEAST, size::COLUMN_LEAST)
+        } else {
+            (space::L, PLAIN_MIN_TEXT_WIDTH, 0.0)
+        };
+        let inner = row.shrink2(vec2(space::S, 0.0));
+        let mut shown: Vec<usize> = (0..self.columns.len()).collect();
+        let text_width = loop {
+            let widths = || shown.iter().map(|index| self.columns[*index].width);
+            let gaps = gap * shown.len().saturating_sub(1) as f32;
+            let left = inner.width() - widths().flatten().sum::<f32>() - gaps;
+            let texts = widths().filter(Option::is_none).count() as f32;
+            let next = shown
+                .iter()
+                .filter_map(|index| self.hiding_rank(*index))
+                .min();
+            if next.is_none() || left >= texts * wanted_text_width {
+                break (left / texts.max(1.0)).max(min_text_width);
+            }
+            shown.retain(|index| self.hiding_rank(*index) != next);
+        };
+        let mut places = vec![None; self.columns.len()];
+        let mut x = inner.left();
+        for index in shown {
+            let width = self.columns[index].width.unwrap_or(text_width);
+            places[index] = Some(Rect::from_x_y_ranges(x..=x + width, row.y_range()));
+            x += width + gap;
+        }
+        places
+    }
+
+    /// Draws the column names, and explains those that are glossary terms.
+    pub fn header(self, ui: &mut Ui) {
+        let muted = Theme::of(ui).muted;
+        self.header_with(ui, |ui, id, _, column, place| {
+            let (text, _) = put(ui, place, column.align, column.name, theme::small(), muted);
+            term::column_term(ui, text, id.with(column.name), column.name);
+        });
+    }
+
+    /// Draws the column names as sort buttons and returns the column that was clicked.
+    pub fn sortable_header(self, ui: &mut Ui, sorted_by: usize, descending: bool) -> Option<usize> {
+        let theme = Theme::of(ui);
+        let mut clicked = None;
+        self.header_with(ui, |ui, _, index, column, place| {
+            let id = ui.scope_id().with(("column", index));
+            let response = ui.interact(place, id, Sense::click());
+            let is_sorted = index == sorted_by;
+            response.widget_info(|| {
+                let label = format!("Sort by {}", column.name);
+                WidgetInfo::selected(Role::ColumnHeader, true, is_sorted, label)
+            });
+            focus_ring(ui, &response, place);
+            if response.clicked() {
+                clicked = Some(index);
+            }
+            if let Some(word) = words::of_label(column.name) {
+                term::explain_hovered(&response, word);
+            }
+            let (arrow, color) = match (is_sorted, descending) {
+                (true, true) => (" ↓", theme.text),
+                (true, false) => (" ↑", theme.text),
+                (false, _) if response.hovered() => ("", theme.text),
+                (false, _) => ("", theme.muted),
+            };
+            let name = format!("{}{arrow}", column.name);
+            put(ui, place, column.align, &name, theme::small(), color);
+        });
+        clicked
+    }
+
+    /// Lays out the header and calls `draw` with the header's id and each visible column's index and place.
+    fn header_with(self, ui: &mut Ui, mut draw: impl FnMut(&Ui, Id, usize, &Column, Rect)) {
+        let (rect, header) =
+            ui.allocate_exact_size(vec2(ui.available_width(), size::HEADER), Sense::hover());
+        for (index, place) in self.places(rect).into_iter().enumerate() {
+            if let Some(place) = place {
+                draw(ui, header.id, index, &self.columns[index], place);
+            }
+        }
+        ui.painter()
+            .hline(rect.x_range(), rect.bottom(), Theme::of(ui).hairline());
+        if self.is_ruled {
+            // The rows begin right below the line.
+            ui.add_space(-ui.spacing().item_spacing.y);
+        }
+    }
+
+    /// Draws one row. Screen readers get `name` instead of its cells.
+    pub fn row(self, ui: &mut Ui, cells: &[Cell], selected: bool, name: &str) -> Response {
+        let (rect, response) =
+            ui.allocate_exact_size(vec2(ui.available_width(), size::ROW), Sense::click());
+        response.widget_info(|| WidgetInfo::selected(Role::ListBoxOption, true, selected, name));
+        if !ui.is_rect_visible(rect) {
+            return response;
+        }
+        self.paint_background(ui, &response, rect, selected);
+        if let Some(topic) = cells.iter().find_map(|cell| cell.drop_topic.as_ref()) {
+            dropping::takes_files(ui, rect.shrink2(vec2(space::S, 0.0)), topic);
+        }
+        let pointer = response.hover_pos();
+        let mut tooltip = None;
+        for ((place, column), cell) in self.places(rect).into_iter().zip(self.columns).zip(cells) {
+            let Some(place) = place else {
+                continue;
+            };
+            let cut = cell.paint(ui, place, column.align);
+            if cut && !self.is_ruled && pointer.is_some_and(|at| place.contains(at)) {
+                tooltip = Some(&cell.text);
+            }
+        }
+        match tooltip {
+            Some(text) => response.on_hover_text(text),
+            None => response,
+        }
+    }
+
+    fn paint_background(self, ui: &Ui, response: &Response, rect: Rect, selected: bool) {
+        let theme = Theme::of(ui);
+        if selected || response.hovered() {
+            let fill = if selected {
+                theme.selected
+            } else {
+                theme.hover
+            };
+            let corner = if self.is_ruled {
+                radius::SMALL
+            } else {
+                radius::CONTROL
+            };
+            ui.painter()
+                .rect_filled(rect, CornerRadius::same(corner), fill);
+        }
+        if self.is_ruled {
+            let y = rect.bottom() - size::LINE / 2.0;
+            ui.painter()
+                .hline(rect.x_range(), y, Stroke::new(size::LINE, theme.hover));
+        }
+        focus_ring(ui, response, rect);
+    }
+
+    /// Draws the header and the visible rows as a list that handles the arrow keys itself.
+    ///
+    /// A click counts as a move, and a double click as Enter.
+    pub fn show_as_list(
+        self,
+        ui: &mut Ui,
+        salt: &str,
+        len: usize,
+        current: Option<usize>,
+        mut cells: impl FnMut(usize) -> Vec<Cell>,
+    ) -> Keyed {
+        self.header(ui);
+        let mut clicked = None;
+        let keyed = rows(ui, salt, len, size::ROW, current, |ui, index| {
+            let cells = cells(index);
+            let name = spoken(self.columns, &cells);
+            let row = self.row(ui, &cells, current == Some(index), &name);
+            if row.clicked() {
+                clicked = Some(Keyed {
+                    moved: Some(index),
+                    opened: row.double_clicked(),
+                });
+            }
+        });
+        clicked.unwrap_or(keyed)
+    }
+
+    /// Draws the visible rows into the remaining space and returns the one that was clicked. The caller handles keys.
+    pub fn scrolling_rows(
+        self,
+        ui: &mut Ui,
+        salt: impl Hash + Debug,
+        rows: &TableRows,
+        mut cells: impl FnMut(usize) -> Vec<Cell>,
+    ) -> Option<usize> {
+        let id = ui.scope_id().with(salt);
+        let mut area = ScrollArea::vertical()
+            .id_salt(id)
+            .auto_shrink([false, false]);
+        if let Some(offset) = jump(ui, id, rows) {
+            area = area.vertical_scroll_offset(offset);
+        }
+        let mut clicked = None;
+        ui.scope(|ui| {
+            ui.spacing_mut().item_spacing.y = 0.0;
+            let output = area.show_rows(ui, size::ROW, rows.count, |ui, visible| {
+                for index in visible {
+                    let cells = cells(index);
+                    let texts = cells
+                        .iter()
+                        .take(self.columns.len())
+                        .map(|cell| &*cell.text);
+                    let texts: Vec<&str> = texts.filter(|text| !text.is_empty()).collect();
+                    let selected = rows.selected == Some(index);
+                    if self.row(ui, &cells, selected, &texts.join(", ")).clicked() {
+                        clicked = Some(index);
+                    }
+                }
+            });
+            let viewport = (output.state.clamped_offset().y, output.inner_rect.height());
+            ui.data_mut(|kept| kept.insert_temp(id, viewport));
+        });
+        clicked
+    }
+}
+
+/// Where to scroll to, when the selected row must be seen or rows came in above.
+fn jump(ui: &Ui, id: Id, rows: &TableRows) -> Option<f32> {
+    let Some((offset, height)) = ui.data(|kept| kept.get_temp::<(f32, f32)>(id)) else {
+        // The first frame: the height is not known yet, so the row comes to the top but for one.
+        let above = rows.selected.filter(|_| rows.reveal)?.saturating_sub(1);
+        return Some(above as f32 * size::ROW);
+    };
+    if rows.reveal
+        && let Some(selected) = rows.selected
+    {
+        let top = selected as f32 * size::ROW;
+        if top < offset {
+            return Some(top);
+        }
+        if top + size::ROW > offset + height {
+            return Some(top + size::ROW - height);
+        }
+    }
+    (rows.pushed > 0 && offset > 0.0).then_some(offset + rows.pushed as f32 * size::ROW)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Returns each column's left and right edge in a table that is `width` wide inside its margins.
+    fn edges(table: DataTable<'_>, width: f32) -> Vec<Option<(f32, f32)>> {
+        let row = Rect::from_x_y_ranges(-space::S..=width + space::S, 0.0..=size::ROW);
+        let places = table.places(row).into_iter();
+        places
+            .map(|place| place.map(|place| (place.left(), place.right())))
+            .collect()
+    }
 
     #[test]
     fn names_keep_room_while_a_number_can_go() {
@@ -266,14 +493,38 @@ mod tests {
             Column::number("failed", 80.0),
         ];
         let width = |whole: f32| {
-            let rect = Rect::from_min_size(pos2(0.0, 0.0), vec2(whole, size::ROW));
-            let places = places(rect, &columns).into_iter();
-            let widths = places.map(|place| place.map(|place| place.width()));
+            let edges = edges(DataTable::plain(&columns), whole).into_iter();
+            let widths = edges.map(|edge| edge.map(|(left, right)| right - left));
             widths.collect::<Vec<_>>()
         };
-        let around = 2.0 * space::S + GAP;
         let (name, number) = (Some(100.0), Some(80.0));
-        assert_eq!(width(around + GAP + 260.0), [name, number, number]);
-        assert_eq!(width(around + 180.0), [name, None, number]);
+        assert_eq!(width(2.0 * space::L + 260.0), [name, number, number]);
+        assert_eq!(width(space::L + 180.0), [name, None, number]);
+    }
+
+    #[test]
+    fn a_column_without_a_width_takes_what_is_left() {
+        let columns = [
+            Column::text("a"),
+            Column::number("b", 100.0),
+            Column::number("c", 60.0),
+        ];
+        let edges = edges(DataTable::ruled(&columns), 500.0);
+        assert_eq!(edges[0], Some((0.0, 316.0)));
+        assert_eq!(edges[2], Some((440.0, 500.0)));
+    }
+
+    #[test]
+    fn a_column_that_would_be_cut_is_left_out() {
+        let columns = [
+            Column::number("a", 100.0),
+            Column::number("b", 200.0),
+            Column::text("c"),
+        ];
+        let narrow = [Some((0.0, 100.0)), None, Some((112.0, 300.0))];
+        assert_eq!(edges(DataTable::ruled(&columns), 300.0), narrow);
+        let columns = [columns[2], columns[0].goes(1), columns[1]];
+        let narrow = [Some((0.0, 138.0)), None, Some((150.0, 350.0))];
+        assert_eq!(edges(DataTable::ruled(&columns), 350.0), narrow);
     }
 }

@@ -7,7 +7,7 @@ use klar_formats::{FileRecord, Sample};
 use crate::format;
 use crate::query::record_text::preview;
 use crate::theme::Theme;
-use crate::widgets::{Cell, Column, table_header, table_row};
+use crate::widgets::{Cell, Column, DataTable};
 
 /// Records that are shown.
 const RECORDS: usize = 4;
@@ -35,7 +35,7 @@ pub fn draw(ui: &mut Ui, sample: &Sample, partitions: i32) {
     };
     ui.scope(|ui| {
         ui.spacing_mut().item_spacing.y = 0.0;
-        table_header(ui, columns);
+        DataTable::plain(columns).header(ui);
         for record in sample.records.iter().take(RECORDS) {
             row(ui, columns, record, partitions);
         }
@@ -82,5 +82,5 @@ fn row(ui: &mut Ui, columns: &[Column], record: &FileRecord, partitions: i32) {
     let value = record.value.as_ref();
     let value = value.map_or("tombstone".to_owned(), |value| text(value));
     let name = format!("Line {}: key {key}, value {value}", record.line);
-    table_row(ui, columns, &cells, false, &name);
+    DataTable::plain(columns).row(ui, &cells, false, &name);
 }

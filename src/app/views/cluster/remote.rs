@@ -15,7 +15,7 @@ use crate::scene::Scene;
 use crate::state::{ClusterTab, Selection};
 use crate::theme::{Theme, space};
 use crate::views::partitions::{self, About, Place};
-use crate::widgets::{self, Cell, Column};
+use crate::widgets::{self, Cell, Column, DataTable};
 
 /// The map draws at most this many brokers and replicas.
 const MAP_BROKERS: usize = 10;
@@ -151,24 +151,26 @@ fn brokers(ui: &mut Ui, scene: &mut Scene<'_>, wanted: &str) -> bool {
     let current = shown
         .iter()
         .position(|one| scene.state.selection == Selection::Broker(one.id));
-    let keyed = widgets::table(ui, "brokers", BROKERS, shown.len(), current, |index| {
-        let broker = shown[index];
-        let ([id, address, rack, state], held) = (words(broker), scene.census().held(broker.id));
-        let behind = if held.out_of_sync > 0 {
-            theme.warning
-        } else {
-            theme.muted
-        };
-        vec![
-            Cell::mono(id),
-            Cell::text(address),
-            Cell::text(rack),
-            Cell::text(state).color(state_ink(picture, broker, theme)),
-            Cell::mono(format::signed(held.leads)),
-            Cell::mono(format::signed(held.replicas)),
-            Cell::mono(format::signed(held.out_of_sync)).color(behind),
-        ]
-    });
+    let keyed =
+        DataTable::plain(BROKERS).show_as_list(ui, "brokers", shown.len(), current, |index| {
+            let broker = shown[index];
+            let ([id, address, rack, state], held) =
+                (words(broker), scene.census().held(broker.id));
+            let behind = if held.out_of_sync > 0 {
+                theme.warning
+            } else {
+                theme.muted
+            };
+            vec![
+                Cell::mono(id),
+                Cell::text(address),
+                Cell::text(rack),
+                Cell::text(state).color(state_ink(picture, broker, theme)),
+                Cell::mono(format::signed(held.leads)),
+                Cell::mono(format::signed(held.replicas)),
+                Cell::mono(format::signed(held.out_of_sync)).color(behind),
+            ]
+        });
     match keyed.chosen(current).map(|index| shown[index].id) {
         Some(id) if keyed.opened => scene.state.open_broker(id),
         Some(id) => scene.state.select(Selection::Broker(id)),
@@ -298,17 +300,18 @@ fn quorum(ui: &mut Ui, scene: &mut Scene<'_>, wanted: &str) -> bool {
     let current = shown
         .iter()
         .position(|one| scene.state.selection == Selection::Broker(one.broker));
-    let keyed = widgets::table(ui, "quorum", QUORUM, shown.len(), current, |index| {
-        let one = shown[index];
-        vec![
-            Cell::mono(one.broker.to_string()),
-            Cell::text(status(one)),
-            Cell::mono(or_dash(reported::number(one.log_end.0))),
-            Cell::mono(or_dash(one.lag.map(format::count))),
-            ago(one.fetched_ms),
-            ago(one.caught_up_ms),
-        ]
-    });
+    let keyed =
+        DataTable::plain(QUORUM).show_as_list(ui, "quorum", shown.len(), current, |index| {
+            let one = shown[index];
+            vec![
+                Cell::mono(one.broker.to_string()),
+                Cell::text(status(one)),
+                Cell::mono(or_dash(reported::number(one.log_end.0))),
+                Cell::mono(or_dash(one.lag.map(format::count))),
+                ago(one.fetched_ms),
+                ago(one.caught_up_ms),
+            ]
+        });
     if let Some(index) = keyed.moved {
         scene.state.select(Selection::Broker(shown[index].broker));
     }

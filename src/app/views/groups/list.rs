@@ -17,39 +17,41 @@ use crate::scene::Scene;
 use crate::state::{Dialog, Selection};
 use crate::theme::{self, Theme, space};
 use crate::views::ordering::OrderedFor;
-use crate::views::table::{self, Column};
 use crate::views::topics::stepped;
-use crate::widgets::{empty, muted, nothing, search_field, small_wrapped, title};
+use crate::widgets::{
+    Cell, Column, DataTable, TableRows, empty, fitting_columns, muted, nothing, search_field,
+    small_wrapped, title,
+};
 
 /// Points of the small curve.
 const CURVE_POINTS: usize = 48;
 
 static COLUMNS: [Column; 8] = [
-    Column::words("group", 0.0),
-    Column::words("type", 56.0).goes_first(),
-    Column::words("state", 116.0),
-    Column::words("assignor", 116.0).goes_first(),
-    Column::numbers("members", 54.0),
-    Column::numbers("lag", 64.0),
-    Column::words("lag over time", 76.0),
-    Column::words("coordinator", 68.0),
+    Column::text("group"),
+    Column::fixed("type", 56.0).goes(1),
+    Column::fixed("state", 116.0),
+    Column::fixed("assignor", 116.0).goes(1),
+    Column::number("members", 54.0),
+    Column::number("lag", 64.0),
+    Column::fixed("lag over time", 76.0),
+    Column::fixed("coordinator", 68.0),
 ];
 
 /// Remote groups have long names and large lags, so type and assignor are left to the inspector.
 static REMOTE: [Column; 6] = [
-    Column::words("group", 0.0),
-    Column::words("state", 116.0),
-    Column::numbers("members", 54.0),
-    Column::numbers("lag", 96.0),
-    Column::words("lag over time", 76.0),
-    Column::words("coordinator", 76.0),
+    Column::text("group"),
+    Column::fixed("state", 116.0),
+    Column::number("members", 54.0),
+    Column::number("lag", 96.0),
+    Column::fixed("lag over time", 76.0),
+    Column::fixed("coordinator", 76.0),
 ];
 /// The place of each of these in [`COLUMNS`].
 const REMOTE_SORTS: [usize; 6] = [BY_NAME, 2, BY_MEMBERS, BY_LAG, BY_TREND, 7];
 
 fn columns(ui: &Ui, scene: &Scene<'_>) -> &'static [Column] {
     if scene.is_remote() {
-        table::fitting(&REMOTE, ui.available_width() - theme::size::FIELD_NUMBER)
+        fitting_columns(&REMOTE, ui.available_width() - theme::size::FIELD_NUMBER)
     } else {
         &COLUMNS
     }
@@ -114,8 +116,9 @@ impl GroupList {
         let remote = REMOTE_SORTS
             .iter()
             .position(|sort| scene.is_remote() && *sort == self.sort);
-        let sorted = Some((remote.unwrap_or(self.sort), self.descending));
-        if let Some(column) = table::header(ui, columns(ui, scene), sorted) {
+        let sorted_by = remote.unwrap_or(self.sort);
+        let table = DataTable::ruled(columns(ui, scene));
+        if let Some(column) = table.sortable_header(ui, sorted_by, self.descending) {
             let column = if scene.is_remote() {
                 REMOTE_SORTS[column]
             } else {
@@ -174,8 +177,7 @@ impl GroupList {
             let group = Selection::Group(self.ordered[next].clone());
             scene.state.select(group);
         }
-        let rows = table::Rows {
-            columns: columns(ui, scene),
+        let rows = TableRows {
             count: self.ordered.len(),
             selected,
             reveal: step != 0,
@@ -183,15 +185,16 @@ impl GroupList {
         };
         let picture = Arc::clone(scene.picture);
         let theme = Theme::of(ui);
-        let clicked = table::rows(ui, "groups", &rows, |index, cells| {
+        let table = DataTable::ruled(columns(ui, scene));
+        let clicked = table.scrolling_rows(ui, "groups", &rows, |index| {
             let name = &self.ordered[index];
             scene.sight_group(name);
             match picture.group(name) {
-                Some(group) => row(cells, scene, theme, group),
-                None => cells.text("(deleted)", theme::body(), theme.muted),
+                Some(group) => row(scene, theme, group),
+                None => vec![Cell::text("(deleted)").color(theme.muted)],
             }
         });
-        if let Some((index, _)) = clicked {
+        if let Some(index) = clicked {
             scene.state.open_group(&self.ordered[index]);
         }
     }
@@ -252,11 +255,11 @@ fn order(groups: &mut [&GroupSnapshot], scene: &Scene<'_>, sort: usize) {
     }
 }
 
-fn row(cells: &mut table::Cells<'_>, scene: &Scene<'_>, theme: &Theme, group: &GroupSnapshot) {
+fn row(scene: &Scene<'_>, theme: &Theme, group: &GroupSnapshot) -> Vec<Cell> {
     let history = scene.history.groups();
-    cells.text(&group.group, theme::body(), theme.text);
+    let mut cells = vec![Cell::text(&group.group)];
     if !scene.is_remote() {
-        cells.text(kind_word(group.kind), theme::body(), theme.muted);
+        cells.push(Cell::text(kind_word(group.kind)).color(theme.muted));
     }
     let ink = match group.state.as_str() {
         _ if group.orphaned => theme.bad,
@@ -269,27 +272,24 @@ fn row(cells: &mut table::Cells<'_>, scene: &Scene<'_>, theme: &Theme, group: &G
     } else {
         state_words(&group.state)
     };
-    cells.text(&state, theme::body(), ink);
+    cells.push(Cell::text(state).color(ink));
     if !scene.is_remote() {
-        cells.text(&group.assignor, theme::body(), theme.muted);
+        cells.push(Cell::text(&group.assignor).color(theme.muted));
     }
-    match group.members.len() {
-        _ if !reported::is_described(scene.picture, group) => cells.mono_muted(reported::DASH),
-        0 => cells.mono_muted("0"),
-        some => cells.mono(&format::count(some as u64)),
-    }
-    let lag = lag_total(group, scene.picture);
+    let is_described = reported::is_described(scene.picture, group);
     let trend = history.trend(&group.group);
-    let ink = lag_ink(theme, lag, trend);
-    cells.text(
-        &reported::or_dash(reported::lag(scene.picture, group)),
-        theme::mono(),
-        ink,
-    );
-    let numbers = curve(history.totals(&group.group));
-    cells.curve(&numbers, trend_word(trend), ink);
-    let broker = format!("broker {}", group.coordinator);
-    cells.text(&broker, theme::body(), theme.muted);
+    let ink = lag_ink(theme, lag_total(group, scene.picture), trend);
+    cells.extend([
+        match group.members.len() {
+            _ if !is_described => Cell::mono(reported::DASH).color(theme.muted),
+            0 => Cell::mono("0").color(theme.muted),
+            some => Cell::mono(format::count(some as u64)),
+        },
+        Cell::mono(reported::or_dash(reported::lag(scene.picture, group))).color(ink),
+        Cell::sparkline(curve(history.totals(&group.group)), trend_word(trend)).color(ink),
+        Cell::text(format!("broker {}", group.coordinator)).color(theme.muted),
+    ]);
+    cells
 }
 
 /// What grows is not well; what does not is.

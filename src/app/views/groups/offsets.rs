@@ -7,25 +7,25 @@ use egui::Ui;
 use klar_inspect::{GroupLag, GroupMember, GroupSnapshot};
 
 use crate::actions::help;
+use crate::format;
 use crate::query::groups::{about_seconds, member_names, partitions};
 use crate::query::nothing::no_offsets;
 use crate::scene::Scene;
 use crate::state::Selection;
 use crate::theme::{self, Theme};
-use crate::views::table::{self, Column};
 use crate::views::topics::stepped;
-use crate::{format, widgets};
+use crate::widgets::{self, Cell, Column, DataTable, TableRows, fitting_columns};
 
-const PARTITION: Column = Column::words("partition", 0.0);
-const COMMITTED: Column = Column::numbers("committed", 72.0);
-const PENDING: Column = Column::numbers("pending", 64.0);
-const LOG_END: Column = Column::numbers("log end", 72.0);
-const LAG: Column = Column::numbers("lag", 56.0);
-const TO_RECEIVE: Column = Column::numbers("to receive", 72.0);
-const BEHIND: Column = Column::numbers("behind", 56.0);
-const OWNER: Column = Column::words("owner", 76.0);
-const COMMITTED_AT: Column = Column::words("committed at", 92.0);
-const METADATA: Column = Column::words("metadata", 56.0);
+const PARTITION: Column = Column::text("partition");
+const COMMITTED: Column = Column::number("committed", 72.0);
+const PENDING: Column = Column::number("pending", 64.0);
+const LOG_END: Column = Column::number("log end", 72.0);
+const LAG: Column = Column::number("lag", 56.0);
+const TO_RECEIVE: Column = Column::number("to receive", 72.0);
+const BEHIND: Column = Column::number("behind", 56.0);
+const OWNER: Column = Column::fixed("owner", 76.0);
+const COMMITTED_AT: Column = Column::fixed("committed at", 92.0);
+const METADATA: Column = Column::fixed("metadata", 56.0);
 
 static COLUMNS: [Column; 9] = [
     PARTITION,
@@ -55,9 +55,9 @@ static TRANSACTIONAL: [Column; 9] = [
 /// A remote cluster does not report when an offset was committed, and its offsets run into billions.
 static REMOTE: [Column; 8] = [
     PARTITION,
-    Column::numbers("committed", 104.0),
-    Column::numbers("high watermark", 104.0),
-    Column::numbers("lag", 80.0),
+    Column::number("committed", 104.0),
+    Column::number("high watermark", 104.0),
+    Column::number("lag", 80.0),
     TO_RECEIVE,
     BEHIND,
     OWNER,
@@ -86,25 +86,25 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, group: &Arc<GroupSnapshot>) {
     let transactional = !scene.is_remote() && commits_in_transactions(ui, group);
     let columns: &[Column] = match transactional {
         _ if scene.is_remote() => {
-            table::fitting(&REMOTE, ui.available_width() - theme::size::FIELD_NUMBER)
+            fitting_columns(&REMOTE, ui.available_width() - theme::size::FIELD_NUMBER)
         }
         true => &TRANSACTIONAL,
         false => &COLUMNS,
     };
-    table::header(ui, columns, None);
-    let rows = table::Rows {
-        columns,
+    let table = DataTable::ruled(columns);
+    table.header(ui);
+    let rows = TableRows {
         count: shown.len(),
         selected,
         reveal: step != 0,
         pushed: 0,
     };
     let theme = Theme::of(ui);
-    let clicked = table::rows(ui, ("offsets", &group.group), &rows, |index, cells| {
+    let clicked = table.scrolling_rows(ui, ("offsets", &group.group), &rows, |index| {
         let lag = &shown[index];
-        row(cells, scene, theme, group, &names, transactional, lag);
+        row(scene, theme, group, &names, transactional, lag)
     });
-    if let Some((index, _)) = clicked {
+    if let Some(index) = clicked {
         select(scene, &shown[index]);
     }
 }
@@ -132,75 +132,67 @@ fn select(scene: &mut Scene<'_>, lag: &GroupLag<'_>) {
 }
 
 fn row(
-    cells: &mut table::Cells<'_>,
     scene: &Scene<'_>,
     theme: &Theme,
     group: &GroupSnapshot,
     names: &[String],
     transactional: bool,
     lag: &GroupLag<'_>,
-) {
+) -> Vec<Cell> {
     let history = scene.history.groups();
     let trend = history.trend_of(&group.group, lag.topic, lag.partition);
-    let name = format!("{}-{}", lag.topic, lag.partition);
-    cells.text(&name, theme::body(), theme.text);
-    match lag.committed {
-        Some(committed) => cells.mono(&format::signed(committed.0)),
-        None => cells.mono_muted("–"),
-    }
+    let number = |number: Option<i64>, color| match number {
+        Some(number) => Cell::mono(format::signed(number)).color(color),
+        None => Cell::mono("–").color(theme.muted),
+    };
+    let mut cells = vec![
+        Cell::text(format!("{}-{}", lag.topic, lag.partition)),
+        number(lag.committed.map(|committed| committed.0), theme.text),
+    ];
     if transactional {
-        match group.pending_offset(lag.topic, lag.partition) {
-            Some(pending) => {
-                let offset = format::signed(pending.offset.0);
-                cells.text(&offset, theme::mono(), theme.warning);
-            }
-            None => cells.mono_muted("–"),
-        }
+        let pending = group.pending_offset(lag.topic, lag.partition);
+        cells.push(number(
+            pending.map(|pending| pending.offset.0),
+            theme.warning,
+        ));
     }
-    cells.mono(&format::signed(lag.end.0));
-    match lag.lag() {
-        Some(records) => {
-            let ink = super::list::lag_ink(theme, records, trend);
-            cells.text(&format::signed(records), theme::mono(), ink);
-        }
-        None => cells.mono_muted("–"),
-    }
-    to_receive(cells, theme, lag);
+    let lag_color = super::list::lag_ink(theme, lag.lag().unwrap_or(0), trend);
     let behind = lag
         .committed
         .and_then(|_| history.behind_s(scene.now, &group.group, lag.topic, lag.partition));
-    match behind {
-        Some(seconds) => cells.mono_muted(&about_seconds(seconds)),
-        None => cells.mono_muted("–"),
-    }
-    match lag.owner {
-        Some(owner) => cells.text(name_of(group, names, owner), theme::body(), theme.text),
-        None => cells.text("nobody", theme::body(), theme.muted),
-    }
+    cells.extend([
+        Cell::mono(format::signed(lag.end.0)),
+        number(lag.lag(), lag_color),
+        to_receive(theme, lag),
+        Cell::mono(behind.map_or_else(|| "–".to_owned(), about_seconds)).color(theme.muted),
+        match lag.owner {
+            Some(owner) => Cell::text(name_of(group, names, owner)),
+            None => Cell::text("nobody").color(theme.muted),
+        },
+    ]);
     match group.offset(lag.topic, lag.partition) {
         Some(offset) => {
             if !scene.is_remote() {
-                cells.mono_muted(&format::short_moment(scene.now, offset.at.as_ms()));
+                let at = format::short_moment(scene.now, offset.at.as_ms());
+                cells.push(Cell::mono(at).color(theme.muted));
             }
-            cells.text(&offset.metadata, theme::body(), theme.muted);
+            cells.push(Cell::text(&offset.metadata).color(theme.muted));
         }
-        None => {
-            cells.mono_muted("–");
-            cells.blank();
-        }
+        None => cells.push(Cell::mono("–").color(theme.muted)),
     }
+    cells
 }
 
 /// What the lag comes to in records: what was deleted before it was read will not come, and the inspector says how
 /// many those are.
-fn to_receive(cells: &mut table::Cells<'_>, theme: &Theme, lag: &GroupLag<'_>) {
+fn to_receive(theme: &Theme, lag: &GroupLag<'_>) -> Cell {
     match (lag.to_receive(), lag.deleted()) {
         (Some(records), Some(deleted)) if deleted > 0 => {
-            cells.text(&format::signed(records), theme::mono(), theme.warning);
+            Cell::mono(format::signed(records)).color(theme.warning)
         }
-        (Some(records), _) => cells.mono_muted(&format::signed(records)),
+        (Some(records), _) => Cell::mono(format::signed(records)).color(theme.muted),
         // Nothing is committed: auto.offset.reset says where reading begins.
-        (None, _) => cells.mono_muted("–"),
+        (None, _) => Cell::mono("–").color(theme.muted),
     }
 }
 

@@ -11,19 +11,18 @@ use crate::history::Rebalance;
 use crate::query::groups::can_join;
 use crate::query::reported;
 use crate::scene::Scene;
-use crate::theme::{self, Theme, space};
-use crate::views::table::{self, Column};
-use crate::widgets;
+use crate::theme::{Theme, space};
+use crate::widgets::{self, Cell, Column, DataTable, TableRows};
 
 /// The most of the tab's height that bands take.
 const BANDS_SHARE: f32 = 0.6;
 
 static COLUMNS: [Column; 5] = [
-    Column::words("began", 108.0),
-    Column::numbers("took", 80.0),
-    Column::numbers("generation", 72.0),
-    Column::numbers("members", 64.0),
-    Column::words("why", 0.0),
+    Column::fixed("began", 108.0),
+    Column::number("took", 80.0),
+    Column::number("generation", 72.0),
+    Column::number("members", 64.0),
+    Column::text("why"),
 ];
 
 pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, group: &Arc<GroupSnapshot>) {
@@ -44,46 +43,45 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, group: &Arc<GroupSnapshot>) {
     let height = ui.available_height() * BANDS_SHARE;
     bands::draw(ui, scene, group, &all, height);
     ui.add_space(space::S);
-    table::header(ui, &COLUMNS, None);
-    let rows = table::Rows {
-        columns: &COLUMNS,
+    let table = DataTable::ruled(&COLUMNS);
+    table.header(ui);
+    let rows = TableRows {
         count: all.len(),
-        selected: None,
-        reveal: false,
-        pushed: 0,
+        ..TableRows::default()
     };
     let theme = Theme::of(ui);
-    table::rows(ui, ("rebalances", &group.group), &rows, |index, cells| {
+    table.scrolling_rows(ui, ("rebalances", &group.group), &rows, |index| {
         // The newest first.
         let one = all[all.len() - 1 - index];
         if scene.is_remote() {
-            return noticed(cells, scene, one, theme);
+            return noticed(scene, one, theme);
         }
-        cells.mono(&format::short_moment(scene.now, one.began.as_ms()));
-        match one.ended {
-            Some(ended) => cells.mono(&format::milliseconds(ended.since_us(one.began))),
-            None => cells.text("goes on", theme::body(), theme.warning),
-        }
-        cells.mono(&one.generation.to_string());
-        cells.mono(&format::count(u64::from(one.members)));
-        cells.text(&one.cause, theme::body(), theme.text);
+        vec![
+            Cell::mono(format::short_moment(scene.now, one.began.as_ms())),
+            match one.ended {
+                Some(ended) => Cell::mono(format::milliseconds(ended.since_us(one.began))),
+                None => Cell::text("goes on").color(theme.warning),
+            },
+            Cell::mono(one.generation.to_string()),
+            Cell::mono(format::count(u64::from(one.members))),
+            Cell::text(&one.cause),
+        ]
     });
 }
 
 /// A rebalance of a remote group, whose times klar knows only from polling.
-fn noticed(cells: &mut table::Cells<'_>, scene: &Scene<'_>, one: &Rebalance, theme: &Theme) {
-    cells.mono(&format!(
-        "≈ {}",
-        format::short_moment(scene.now, one.began.as_ms())
-    ));
-    match one.ended.map(|ended| ended.since_us(one.began)) {
-        Some(0) => cells.mono_muted(reported::DASH),
-        Some(us) => cells.mono(&format!("≈ {} s", us.div_ceil(1_000_000))),
-        None => cells.text("goes on", theme::body(), theme.warning),
-    }
-    cells.mono(&reported::or_dash(reported::number(one.generation)));
-    cells.mono(&reported::or_dash(
-        (one.members > 0).then(|| format::count(one.members.into())),
-    ));
-    cells.text(reported::UNKNOWN, theme::body(), theme.muted);
+fn noticed(scene: &Scene<'_>, one: &Rebalance, theme: &Theme) -> Vec<Cell> {
+    let began = format::short_moment(scene.now, one.began.as_ms());
+    let members = (one.members > 0).then(|| format::count(one.members.into()));
+    vec![
+        Cell::mono(format!("≈ {began}")),
+        match one.ended.map(|ended| ended.since_us(one.began)) {
+            Some(0) => Cell::mono(reported::DASH).color(theme.muted),
+            Some(us) => Cell::mono(format!("≈ {} s", us.div_ceil(1_000_000))),
+            None => Cell::text("goes on").color(theme.warning),
+        },
+        Cell::mono(reported::or_dash(reported::number(one.generation))),
+        Cell::mono(reported::or_dash(members)),
+        Cell::text(reported::UNKNOWN).color(theme.muted),
+    ]
 }

@@ -18,31 +18,31 @@ use crate::scene::Scene;
 use crate::state::{Dialog, Selection};
 use crate::theme::{self, Theme, space};
 use crate::views::ordering::OrderedFor;
-use crate::views::table::{self, Column};
 use crate::widgets::{
-    button, empty, muted, nothing, primary_button, search_field, small_wrapped, title, unless,
+    Cell, Column, DataTable, TableRows, button, empty, fitting_columns, muted, nothing,
+    primary_button, search_field, small_wrapped, title, unless,
 };
 
 /// The last only where there are several brokers.
 static COLUMNS: [Column; 8] = [
-    Column::words("topic", 0.0),
-    Column::numbers("partitions", 60.0),
-    Column::numbers("records", 88.0),
-    Column::numbers("records in", 64.0),
-    Column::numbers("bytes in", 76.0),
-    Column::numbers("size", 64.0),
-    Column::numbers("newest record", 96.0),
-    Column::words("replicas", 124.0),
+    Column::text("topic"),
+    Column::number("partitions", 60.0),
+    Column::number("records", 88.0),
+    Column::number("records in", 64.0),
+    Column::number("bytes in", 76.0),
+    Column::number("size", 64.0),
+    Column::number("newest record", 96.0),
+    Column::fixed("replicas", 124.0),
 ];
 
 /// A remote cluster reports neither bytes written nor the newest timestamp.
 static REMOTE: [Column; 6] = [
-    Column::words("topic", 0.0),
-    Column::numbers("partitions", 60.0),
-    Column::numbers("records", 116.0),
-    Column::numbers("records in", 80.0),
-    Column::numbers("size", 84.0),
-    Column::words("replicas", 124.0),
+    Column::text("topic"),
+    Column::number("partitions", 60.0),
+    Column::number("records", 116.0),
+    Column::number("records in", 80.0),
+    Column::number("size", 84.0),
+    Column::fixed("replicas", 124.0),
 ];
 /// The place of each of these in [`COLUMNS`].
 const REMOTE_SORTS: [usize; 6] = [0, 1, 2, 3, 5, 7];
@@ -52,7 +52,7 @@ const NAME_LEAST: f32 = 150.0;
 /// The columns worth showing.
 fn columns(ui: &Ui, scene: &Scene<'_>) -> &'static [Column] {
     if scene.is_remote() {
-        return table::fitting(&REMOTE, ui.available_width() - NAME_LEAST);
+        return fitting_columns(&REMOTE, ui.available_width() - NAME_LEAST);
     }
     if scene.picture.brokers.len() > 1 {
         &COLUMNS
@@ -224,8 +224,8 @@ impl TopicList {
             5 => scene.sight(|sight| sight.sizes = true),
             _ => {}
         }
-        let sorted = Some((self.sort, self.descending));
-        if let Some(column) = table::header(ui, columns(ui, scene), sorted) {
+        let table = DataTable::ruled(columns(ui, scene));
+        if let Some(column) = table.sortable_header(ui, self.sort, self.descending) {
             // Names read best from A, numbers from the largest.
             self.descending = if self.sort == column {
                 !self.descending
@@ -327,46 +327,21 @@ impl TopicList {
                 scene.state.select(Selection::Topic(topic.name.clone()));
             }
         }
-        let rows = table::Rows {
-            columns: columns(ui, scene),
+        let rows = TableRows {
             count: self.ordered.len(),
             selected,
             reveal: step != 0,
             pushed: 0,
         };
-        let clicked = table::rows(ui, "topics", &rows, |index, cells| {
+        let table = DataTable::ruled(columns(ui, scene));
+        let clicked = table.scrolling_rows(ui, "topics", &rows, |index| {
             let Some(topic) = self.ordered[index].of(&scene.picture.topics) else {
-                cells.text("(deleted)", theme::body(), theme.muted);
-                return;
+                return vec![Cell::text("(deleted)").color(theme.muted)];
             };
-            cells.takes_files(&topic.name);
             scene.sight_topic(&topic.name);
-            let deleting = scene.is_deleting(&topic.name);
-            let ink = if deleting || topic.internal {
-                theme.muted
-            } else {
-                theme.text
-            };
-            let name = if deleting {
-                format!("{} (deleting)", topic.name)
-            } else {
-                topic.name.clone()
-            };
-            cells.text(&name, theme::body(), ink);
-            cells.mono(&format::count(topic.partitions.len() as u64));
-            numbers(cells, scene, topic);
-            if scene.picture.brokers.len() == 1 && !scene.is_remote() {
-                return;
-            }
-            let (words, grave) = summary(topic);
-            let ink = match grave {
-                Some(true) => theme.bad,
-                Some(false) => theme.warning,
-                None => theme.muted,
-            };
-            cells.text(&words, theme::body(), ink);
+            row(scene, theme, topic)
         });
-        if let Some((index, _)) = clicked
+        if let Some(index) = clicked
             && let Some(topic) = self.ordered[index].of(&scene.picture.topics)
         {
             scene.state.open_topic(&topic.name);
@@ -406,33 +381,54 @@ impl TopicList {
     }
 }
 
-fn number_or_nothing(cells: &mut table::Cells<'_>, something: bool, text: &str) {
-    if something {
-        cells.mono(text);
+fn row(scene: &Scene<'_>, theme: &Theme, topic: &Arc<TopicSnapshot>) -> Vec<Cell> {
+    let name = if scene.is_deleting(&topic.name) {
+        Cell::text(format!("{} (deleting)", topic.name)).color(theme.muted)
+    } else if topic.internal {
+        Cell::text(&topic.name).color(theme.muted)
     } else {
-        cells.mono_muted(text);
+        Cell::text(&topic.name)
+    };
+    let mut cells = vec![
+        name.takes_files(&topic.name),
+        Cell::mono(format::count(topic.partitions.len() as u64)),
+    ];
+    cells.extend(numbers(scene, theme, topic));
+    if scene.picture.brokers.len() != 1 || scene.is_remote() {
+        let (words, grave) = summary(topic);
+        cells.push(Cell::text(words).color(match grave {
+            Some(true) => theme.bad,
+            Some(false) => theme.warning,
+            None => theme.muted,
+        }));
     }
+    cells
 }
 
-/// Fills the cells for records, rates and size.
-fn numbers(cells: &mut table::Cells<'_>, scene: &Scene<'_>, topic: &Arc<TopicSnapshot>) {
+/// Returns the cells for records, rates and size.
+fn numbers(scene: &Scene<'_>, theme: &Theme, topic: &Arc<TopicSnapshot>) -> Vec<Cell> {
+    let number = |has_value: bool, text: String| {
+        Cell::mono(text).color(if has_value { theme.text } else { theme.muted })
+    };
     if scene.is_remote() {
-        for text in [
+        let texts = [
             reported::records(topic),
             scene.written(topic),
             reported::size(topic),
-        ] {
-            number_or_nothing(cells, text.is_some(), &reported::or_dash(text));
-        }
-        return;
+        ];
+        return texts
+            .map(|text| number(text.is_some(), reported::or_dash(text)))
+            .into();
     }
     let sums = sums(topic);
     let (records, bytes) = scene.topic_rate(topic);
-    cells.mono(&format::count(sums.records));
-    number_or_nothing(cells, records > 0.0, &format::rate(records));
-    number_or_nothing(cells, bytes > 0.0, &format::byte_rate(bytes));
-    cells.mono(&format::bytes(sums.bytes));
-    cells.mono_muted(&format::short_moment(scene.now, sums.newest_ms));
+    vec![
+        Cell::mono(format::count(sums.records)),
+        number(records > 0.0, format::rate(records)),
+        number(bytes > 0.0, format::byte_rate(bytes)),
+        Cell::mono(format::bytes(sums.bytes)),
+        Cell::mono(format::short_moment(scene.now, sums.newest_ms)).color(theme.muted),
+    ]
 }
 
 #[cfg(test)]

@@ -23,10 +23,10 @@ use crate::query::record_text::preview;
 use crate::query::reported;
 use crate::scene::Scene;
 use crate::state::{BrowseStart, Dialog, RecordsChoices, Selection};
-use crate::theme::{self, Theme, size, space};
-use crate::views::table::{self, Column};
+use crate::theme::{Theme, size, space};
 use crate::widgets::{
-    button, choices, empty, lane_paint, muted, nothing, paragraph, search_field, text_field,
+    Cell, Column, DataTable, TableRows, button, choices, empty, lane_paint, muted, nothing,
+    paragraph, search_field, text_field,
 };
 
 /// Microseconds the filter must rest before it is searched for.
@@ -39,13 +39,13 @@ const TIME_WIDTH: f32 = 92.0;
 const DATE_TIME_WIDTH: f32 = 166.0;
 
 const COLUMNS: [Column; 7] = [
-    Column::words("time", DATE_TIME_WIDTH),
-    Column::numbers("p", 28.0),
-    Column::numbers("offset", 84.0),
-    Column::words("key", 132.0),
-    Column::words("value", 0.0),
-    Column::numbers("headers", 52.0),
-    Column::numbers("size", 64.0),
+    Column::fixed("time", DATE_TIME_WIDTH),
+    Column::number("p", 28.0),
+    Column::number("offset", 84.0),
+    Column::fixed("key", 132.0),
+    Column::text("value"),
+    Column::number("headers", 52.0),
+    Column::number("size", 64.0),
 ];
 
 const STARTS: [(BrowseStart, &str); 5] = [
@@ -277,12 +277,12 @@ impl RecordsTab {
             format::date(row.timestamp_ms) == format::date(scene.now.as_ms())
         };
         let dated = !ends.iter().flatten().all(of_today);
-        columns[0].width = if dated { DATE_TIME_WIDTH } else { TIME_WIDTH };
-        table::header(ui, &columns, None);
+        columns[0].width = Some(if dated { DATE_TIME_WIDTH } else { TIME_WIDTH });
+        let table = DataTable::ruled(&columns);
+        table.header(ui);
         let reveal = self.revealed != scene.state.selection && selected.is_some();
         self.revealed = scene.state.selection.clone();
-        let rows = table::Rows {
-            columns: &columns,
+        let rows = TableRows {
             count: browse.rows.len(),
             selected,
             reveal: reveal || step != 0,
@@ -290,12 +290,10 @@ impl RecordsTab {
         };
         let theme = Theme::of(ui);
         let keys = &scene.state.record_keys;
-        let clicked = table::rows(ui, ("records", &topic.name), &rows, |index, cells| {
-            row(&browse.rows[index], cells, keys, theme, dated);
+        let clicked = table.scrolling_rows(ui, ("records", &topic.name), &rows, |index| {
+            row(&browse.rows[index], keys, theme, dated)
         });
-        let chosen = clicked
-            .map(|(index, _)| index)
-            .or(selected.filter(|_| step != 0));
+        let chosen = clicked.or(selected.filter(|_| step != 0));
         if let Some(row) = chosen.and_then(|index| browse.rows.get(index)) {
             let record = Selection::Record(topic.name.clone(), row.partition, row.offset);
             scene.state.select(record);
@@ -379,13 +377,7 @@ fn partition_choice(ui: &mut Ui, topic: &TopicSnapshot, chosen: &mut RecordsChoi
         .widget_info(|| egui::WidgetInfo::labeled(egui::Role::ComboBox, true, "Partition to read"));
 }
 
-fn row(
-    row: &BrowseRow,
-    cells: &mut table::Cells<'_>,
-    keys: &RecordKeys,
-    theme: &Theme,
-    dated: bool,
-) {
+fn row(row: &BrowseRow, keys: &RecordKeys, theme: &Theme, dated: bool) -> Vec<Cell> {
     let shade = keys.shade(row.key_hash);
     // Where a key is followed, the others' records step back.
     let ink = match shade {
@@ -397,30 +389,19 @@ fn row(
     } else {
         format::time_of_day(row.timestamp_ms)
     };
-    cells.mono_muted(&time);
-    cells.mono_muted(&row.partition.to_string());
-    cells.text(&format::signed(row.offset.0), theme::mono(), ink);
-    let color = lane_paint::key_color(shade, theme);
-    match &row.key {
-        Some(key) => cells.marked(
-            Some(color),
-            &preview(key, row.key_len, CELL_CHARS),
-            theme::mono(),
-            ink,
-        ),
-        None => cells.marked(Some(color), "null", theme::mono(), theme.muted),
-    }
-    match &row.value {
-        Some(value) => cells.text(
-            &preview(value, row.value_len, CELL_CHARS),
-            theme::mono(),
-            ink,
-        ),
-        None => cells.text("∅ tombstone", theme::mono(), theme.muted),
-    }
-    match row.headers {
-        0 => cells.blank(),
-        headers => cells.mono_muted(&headers.to_string()),
-    }
-    cells.mono_muted(&format::bytes(row.key_len + row.value_len));
+    let bytes = |bytes: Option<&[u8]>, len, if_null: &str| match bytes {
+        Some(bytes) => Cell::mono(preview(bytes, len, CELL_CHARS)).color(ink),
+        None => Cell::mono(if_null).color(theme.muted),
+    };
+    let key_color = lane_paint::key_color(shade, theme);
+    let headers = (row.headers != 0).then(|| row.headers.to_string());
+    vec![
+        Cell::mono(time).color(theme.muted),
+        Cell::mono(row.partition.to_string()).color(theme.muted),
+        Cell::mono(format::signed(row.offset.0)).color(ink),
+        bytes(row.key.as_deref(), row.key_len, "null").marked(Some(key_color)),
+        bytes(row.value.as_deref(), row.value_len, "∅ tombstone"),
+        Cell::mono(headers.unwrap_or_default()).color(theme.muted),
+        Cell::mono(format::bytes(row.key_len + row.value_len)).color(theme.muted),
+    ]
 }

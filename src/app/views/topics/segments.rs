@@ -16,40 +16,39 @@ use crate::format;
 use crate::scene::Scene;
 use crate::state::{Selection, TopicTab};
 use crate::theme::{self, Theme, size, space};
-use crate::views::table::{self, Cells, Column};
-use crate::widgets::{choices, empty, heading, muted, small};
+use crate::widgets::{Cell, Column, DataTable, TableRows, choices, empty, heading, muted, small};
 
 const SEGMENTS: [Column; 7] = [
-    Column::words("file", 0.0),
-    Column::numbers("p", 24.0),
-    Column::numbers("offsets", 152.0),
-    Column::numbers("size", 64.0),
-    Column::numbers("index", 48.0),
-    Column::numbers("time index", 64.0),
-    Column::numbers("newest", 116.0),
+    Column::text("file"),
+    Column::number("p", 24.0),
+    Column::number("offsets", 152.0),
+    Column::number("size", 64.0),
+    Column::number("index", 48.0),
+    Column::number("time index", 64.0),
+    Column::number("newest", 116.0),
 ];
 
 const BATCHES: [Column; 8] = [
-    Column::numbers("position", 76.0),
-    Column::numbers("offsets", 132.0),
-    Column::numbers("records", 52.0),
-    Column::numbers("size", 64.0),
-    Column::words("compression", 76.0),
-    Column::numbers("epoch", 40.0),
-    Column::words("producer", 0.0),
-    Column::words("CRC-32C", 92.0),
+    Column::number("position", 76.0),
+    Column::number("offsets", 132.0),
+    Column::number("records", 52.0),
+    Column::number("size", 64.0),
+    Column::fixed("compression", 76.0),
+    Column::number("epoch", 40.0),
+    Column::text("producer"),
+    Column::fixed("CRC-32C", 92.0),
 ];
 
 const INDEX: [Column; 3] = [
-    Column::numbers("entry", 64.0),
-    Column::numbers("offset", 120.0),
-    Column::numbers("position in file", 120.0),
+    Column::number("entry", 64.0),
+    Column::number("offset", 120.0),
+    Column::number("position in file", 120.0),
 ];
 
 const TIME_INDEX: [Column; 3] = [
-    Column::numbers("entry", 64.0),
-    Column::numbers("timestamp", 180.0),
-    Column::numbers("offset", 120.0),
+    Column::number("entry", 64.0),
+    Column::number("timestamp", 180.0),
+    Column::number("offset", 120.0),
 ];
 
 /// What of an opened segment is listed.
@@ -271,20 +270,20 @@ fn files(
     if step != 0 {
         at = Some(stepped(at, step, segments.len()));
     }
-    table::header(ui, &SEGMENTS, None);
-    let rows = table::Rows {
-        columns: &SEGMENTS,
+    let table = DataTable::ruled(&SEGMENTS);
+    table.header(ui);
+    let rows = TableRows {
         count: segments.len(),
         selected: at,
         reveal: reveal || step != 0,
         pushed: 0,
     };
     let theme = Theme::of(ui);
-    let clicked = table::rows(ui, ("segments", &topic.name), &rows, |index, cells| {
+    let clicked = table.scrolling_rows(ui, ("segments", &topic.name), &rows, |index| {
         let (partition, segment) = segments[index];
-        file_row(partition, segment, scene.now, cells, theme);
+        file_row(partition, segment, scene.now, theme)
     });
-    let chosen = clicked.map(|(index, _)| index).or(at.filter(|_| step != 0));
+    let chosen = clicked.or(at.filter(|_| step != 0));
     if let Some((partition, segment)) = chosen.and_then(|index| segments.get(index)) {
         let name = topic.name.clone();
         let segment = Selection::Segment(name, partition.index, segment.base_offset);
@@ -296,22 +295,18 @@ fn file_row(
     partition: &PartitionSnapshot,
     segment: &SegmentSnapshot,
     now: Time,
-    cells: &mut Cells<'_>,
     theme: &Theme,
-) {
+) -> Vec<Cell> {
     let name = format!("{:020}.log", segment.base_offset.0);
-    cells.marked(
-        segment.active.then_some(theme.accent),
-        &name,
-        theme::mono(),
-        theme.text,
-    );
-    cells.mono_muted(&partition.index.to_string());
-    cells.mono(&range(segment.base_offset, segment.end_offset));
-    cells.mono(&format::bytes(segment.bytes));
-    cells.mono_muted(&format::count(u64::from(segment.index_entries)));
-    cells.mono_muted(&format::count(u64::from(segment.time_index_entries)));
-    cells.mono_muted(&format::short_moment(now, segment.max_timestamp_ms));
+    vec![
+        Cell::mono(name).marked(segment.active.then_some(theme.accent)),
+        Cell::mono(partition.index.to_string()).color(theme.muted),
+        Cell::mono(range(segment.base_offset, segment.end_offset)),
+        Cell::mono(format::bytes(segment.bytes)),
+        Cell::mono(format::count(u64::from(segment.index_entries))).color(theme.muted),
+        Cell::mono(format::count(u64::from(segment.time_index_entries))).color(theme.muted),
+        Cell::mono(format::short_moment(now, segment.max_timestamp_ms)).color(theme.muted),
+    ]
 }
 
 /// Offsets from the first to the last, or that there are none.
@@ -338,7 +333,8 @@ fn batches(
         return;
     }
     strip(ui, detail);
-    table::header(ui, &BATCHES, None);
+    let table = DataTable::ruled(&BATCHES);
+    table.header(ui);
     let selected = match &scene.state.selection {
         Selection::Record(name, partition, offset)
             if *name == topic.name && *partition == detail.partition =>
@@ -350,18 +346,17 @@ fn batches(
         }
         _ => None,
     };
-    let rows = table::Rows {
-        columns: &BATCHES,
+    let rows = TableRows {
         count: detail.batches.len(),
         selected,
         reveal,
         pushed: 0,
     };
     let theme = Theme::of(ui);
-    let clicked = table::rows(ui, "batches", &rows, |index, cells| {
-        batch_row(&detail.batches[index], cells, theme);
+    let clicked = table.scrolling_rows(ui, "batches", &rows, |index| {
+        batch_row(&detail.batches[index], theme)
     });
-    if let Some(batch) = clicked.and_then(|(index, _)| detail.batches.get(index)) {
+    if let Some(batch) = clicked.and_then(|index| detail.batches.get(index)) {
         let name = topic.name.clone();
         scene
             .state
@@ -369,20 +364,22 @@ fn batches(
     }
 }
 
-fn batch_row(batch: &BatchDetail, cells: &mut Cells<'_>, theme: &Theme) {
-    cells.mono_muted(&format::count(batch.position));
-    cells.mono(&range(batch.base_offset, batch.last_offset + 1));
-    cells.mono(&batch.records.to_string());
-    cells.mono(&format::bytes(u64::from(batch.bytes)));
-    cells.mono_muted(&batch.compression);
-    cells.mono_muted(&batch.leader_epoch.to_string());
-    cells.mono_muted(&producer(batch));
+fn batch_row(batch: &BatchDetail, theme: &Theme) -> Vec<Cell> {
     let (crc, ink) = if batch.crc_ok {
         (format!("{:08x} ok", batch.crc), theme.ok)
     } else {
         (format!("{:08x} bad", batch.crc), theme.bad)
     };
-    cells.text(&crc, theme::mono(), ink);
+    vec![
+        Cell::mono(format::count(batch.position)).color(theme.muted),
+        Cell::mono(range(batch.base_offset, batch.last_offset + 1)),
+        Cell::mono(batch.records.to_string()),
+        Cell::mono(format::bytes(u64::from(batch.bytes))),
+        Cell::mono(&*batch.compression).color(theme.muted),
+        Cell::mono(batch.leader_epoch.to_string()).color(theme.muted),
+        Cell::mono(producer(batch)).color(theme.muted),
+        Cell::mono(crc).color(ink),
+    ]
 }
 
 /// Who wrote a batch, if it says so.
@@ -453,14 +450,13 @@ fn index(ui: &mut Ui, detail: &SegmentDetail) {
         );
         return;
     }
-    table::header(ui, &INDEX, None);
-    let rows = list(&INDEX, detail.index.len());
-    table::rows(ui, "offset index", &rows, |at, cells| {
-        let (offset, position) = detail.index[at];
-        cells.mono_muted(&format::count(at as u64));
-        cells.mono(&format::signed(offset.0));
-        cells.mono(&format::count(position));
-    });
+    index_table(
+        ui,
+        "offset index",
+        &INDEX,
+        &detail.index,
+        |(offset, position)| [format::signed(offset.0), format::count(*position)],
+    );
 }
 
 fn time_index(ui: &mut Ui, detail: &SegmentDetail) {
@@ -471,22 +467,36 @@ fn time_index(ui: &mut Ui, detail: &SegmentDetail) {
         );
         return;
     }
-    table::header(ui, &TIME_INDEX, None);
-    let rows = list(&TIME_INDEX, detail.time_index.len());
-    table::rows(ui, "time index", &rows, |at, cells| {
-        let (timestamp, offset) = detail.time_index[at];
-        cells.mono_muted(&format::count(at as u64));
-        cells.mono(&format::date_time(timestamp));
-        cells.mono(&format::signed(offset.0));
-    });
+    index_table(
+        ui,
+        "time index",
+        &TIME_INDEX,
+        &detail.time_index,
+        |(timestamp, offset)| [format::date_time(*timestamp), format::signed(offset.0)],
+    );
 }
 
-fn list(columns: &[Column], count: usize) -> table::Rows<'_> {
-    table::Rows {
-        columns,
-        count,
-        selected: None,
-        reveal: false,
-        pushed: 0,
-    }
+/// Draws the numbered entries of an index file.
+fn index_table<T>(
+    ui: &mut Ui,
+    salt: &str,
+    columns: &[Column],
+    entries: &[T],
+    texts: fn(&T) -> [String; 2],
+) {
+    let muted = Theme::of(ui).muted;
+    let table = DataTable::ruled(columns);
+    table.header(ui);
+    let rows = TableRows {
+        count: entries.len(),
+        ..TableRows::default()
+    };
+    table.scrolling_rows(ui, salt, &rows, |index| {
+        let [key, value] = texts(&entries[index]).map(Cell::mono);
+        vec![
+            Cell::mono(format::count(index as u64)).color(muted),
+            key,
+            value,
+        ]
+    });
 }

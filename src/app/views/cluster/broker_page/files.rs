@@ -12,7 +12,7 @@ use crate::query::replicas::is_up;
 use crate::scene::Scene;
 use crate::state::Selection;
 use crate::theme::{Theme, size};
-use crate::widgets::{self, Cell, Column};
+use crate::widgets::{self, Cell, Column, DataTable};
 
 const COLUMNS: &[Column] = &[
     Column::text("file"),
@@ -63,7 +63,7 @@ fn list(ui: &mut Ui, scene: &mut Scene<'_>, files: &BrokerFiles, wanted: &str) -
         let more = format::counted_as(files.left_out, "more directory is", "more directories are");
         widgets::small(ui, &format!("{more} not listed."));
     }
-    widgets::table_header(ui, COLUMNS);
+    DataTable::plain(COLUMNS).header(ui);
     widgets::rows(ui, "files", lines.len(), size::ROW, None, |ui, index| {
         line(ui, scene, &lines[index]);
     });
@@ -116,7 +116,9 @@ fn line(ui: &mut Ui, scene: &mut Scene<'_>, line: &Line<'_>) {
             (cells, format!("{}: {words}", name(one)), *one)
         }
     };
-    if widgets::table_row(ui, COLUMNS, &cells, false, &said).clicked()
+    if DataTable::plain(COLUMNS)
+        .row(ui, &cells, false, &said)
+        .clicked()
         && let Some(selection) = partition(scene, directory)
     {
         scene.state.select(selection);

@@ -11,7 +11,7 @@ use crate::query::replicas::ReplicaRole;
 use crate::scene::Scene;
 use crate::state::{Dialog, Selection};
 use crate::theme::{Theme, size};
-use crate::widgets::{self, Cell, Column};
+use crate::widgets::{self, Cell, Column, DataTable};
 
 const COLUMNS: &[Column] = &[
     Column::text("partition"),
@@ -47,7 +47,7 @@ pub fn draw(ui: &mut Ui, scene: &mut Scene<'_>, broker: &BrokerSnapshot, wanted:
         selection.topic() == Some(row.topic) && selection.partition() == Some(row.partition.index)
     };
     let current = held.iter().position(is);
-    widgets::table_header(ui, COLUMNS);
+    DataTable::plain(COLUMNS).header(ui);
     let keyed = widgets::rows(ui, "held", held.len(), size::ROW, current, |ui, index| {
         row(ui, scene, &held[index], current == Some(index));
     });
@@ -92,7 +92,7 @@ fn row(ui: &mut Ui, scene: &mut Scene<'_>, row: &Row<'_>, selected: bool) {
         Cell::mono(size.map_or_else(none, |size| format::count(u64::from(size.segments)))),
         in_sync,
     ];
-    let response = widgets::table_row(ui, COLUMNS, &cells, selected, &row.sentence(0));
+    let response = DataTable::plain(COLUMNS).row(ui, &cells, selected, &row.sentence(0));
     if response.clicked() {
         scene.state.select(selection(row));
     }

@@ -5,7 +5,7 @@ use klar_inspect::BrokerSnapshot;
 
 use crate::query::nothing::filtered;
 use crate::theme::{Theme, size};
-use crate::widgets::{self, Cell, Column};
+use crate::widgets::{self, Cell, Column, DataTable};
 
 const COLUMNS: &[Column] = &[
     Column::text("setting"),
@@ -27,7 +27,7 @@ pub fn draw(ui: &mut Ui, broker: &BrokerSnapshot, wanted: &str) -> bool {
         widgets::empty(ui, "This broker has not reported its settings yet.", None);
         return false;
     }
-    widgets::table_header(ui, COLUMNS);
+    DataTable::plain(COLUMNS).header(ui);
     let len = shown.len();
     widgets::rows(ui, "settings", len, size::ROW, None, |ui, index| {
         let (name, value, default) = shown[index];
@@ -42,7 +42,7 @@ pub fn draw(ui: &mut Ui, broker: &BrokerSnapshot, wanted: &str) -> bool {
             Cell::text(from).color(ink),
         ];
         let said = format!("{name}: {value}, {from}");
-        widgets::table_row(ui, COLUMNS, &cells, false, &said);
+        DataTable::plain(COLUMNS).row(ui, &cells, false, &said);
     });
     false
 }
