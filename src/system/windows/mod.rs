@@ -1,8 +1,6 @@
 //! Windows 10 and later.
 
 pub mod files;
-#[cfg(feature = "window")]
-pub mod keyring;
 pub mod local;
 #[cfg(feature = "window")]
 pub mod pointer;
