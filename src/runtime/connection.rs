@@ -3,21 +3,19 @@
 //! Guarantees one request in flight, answers in request order, one vectored write per answer, and that the broker always
 //! hears of the end. It decides nothing: the broker interprets the bytes.
 
-use std::future::Future as _;
 use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
 
 use klar_base::ids::ConnectionId;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::driver::{Driver, Gone};
 use super::frame_reader::{FrameError, FrameReader};
-use super::kill::Socket;
 use super::limits::{HALF_CLOSED_WAIT, PARKED_LOOK, TURN_BYTES};
 use super::response::Response;
 use super::slot::{Answer, Ready, Slot};
+use super::transport::Transport;
 
 /// Why a connection ended.
 #[derive(Debug, thiserror::Error)]
@@ -41,13 +39,10 @@ impl From<Gone> for End {
 }
 
 /// Serves one client until either side ends it.
-pub async fn serve(driver: Rc<Driver>, stream: TcpStream, peer: SocketAddr, own: bool) {
+pub async fn serve(driver: Rc<Driver>, stream: Transport, peer: SocketAddr, own: bool) {
     let Ok(local) = stream.local_addr() else {
         return;
     };
-    // A socket that refuses it is slower, not wrong.
-    let _ = stream.set_nodelay(true);
-    let stream = Socket::new(stream, &driver.switch);
     let Ok((id, slot)) = driver.connect(peer, local, own) else {
         return;
     };
@@ -68,7 +63,7 @@ pub async fn serve(driver: Rc<Driver>, stream: TcpStream, peer: SocketAddr, own:
 }
 
 /// Requests and answers in turns, until something ends it.
-async fn converse(driver: &Driver, stream: &TcpStream, slot: &Slot, id: ConnectionId) -> End {
+async fn converse(driver: &Driver, stream: &Transport, slot: &Slot, id: ConnectionId) -> End {
     let mut reader = FrameReader::default();
     let mut turn = 0;
     loop {
@@ -86,7 +81,7 @@ async fn converse(driver: &Driver, stream: &TcpStream, slot: &Slot, id: Connecti
 /// One request and its answer; returns the bytes moved.
 async fn exchange(
     driver: &Driver,
-    stream: &TcpStream,
+    stream: &Transport,
     slot: &Slot,
     id: ConnectionId,
     reader: &mut FrameReader,
@@ -115,7 +110,7 @@ async fn exchange(
 
 /// Waits for a parked answer. A client that closes meanwhile is forgotten, after a short grace for one
 /// that only closed its sending side.
-async fn wait_for_answer(stream: &TcpStream, slot: &Slot) -> Result<Answer, End> {
+async fn wait_for_answer(stream: &Transport, slot: &Slot) -> Result<Answer, End> {
     let mut pipelined = false;
     loop {
         tokio::select! {
@@ -125,7 +120,7 @@ async fn wait_for_answer(stream: &TcpStream, slot: &Slot) -> Result<Answer, End>
                 match ready.map_err(FrameError::Io)? {
                     // The answer or the closing is found by the other branch.
                     Ready::Closing => continue,
-                    Ready::Readable if is_read_closed(stream) => {
+                    Ready::Readable if stream.is_read_closed() => {
                         return timeout(HALF_CLOSED_WAIT, slot.answered())
                             .await
                             .ok()
@@ -138,13 +133,6 @@ async fn wait_for_answer(stream: &TcpStream, slot: &Slot) -> Result<Answer, End>
             () = tokio::time::sleep(PARKED_LOOK), if pipelined => pipelined = false,
         }
     }
-}
-
-/// True when the client will send nothing more, whatever still waits to be read.
-fn is_read_closed(stream: &TcpStream) -> bool {
-    let mut context = std::task::Context::from_waker(std::task::Waker::noop());
-    let ready = std::pin::pin!(stream.ready(tokio::io::Interest::READABLE));
-    matches!(ready.poll(&mut context), std::task::Poll::Ready(Ok(ready)) if ready.is_read_closed())
 }
 
 /// Counts one answer on its way out.

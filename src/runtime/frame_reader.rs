@@ -9,13 +9,13 @@ use std::io;
 use std::rc::Rc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use tokio::net::TcpStream;
 use tokio::time::Instant;
 
 use super::budget::{FrameBudget, Lease};
 use super::limits::*;
 use super::opening::foreign_protocol;
 use super::slot::{Ready, Slot};
+use super::transport::Transport;
 
 /// API key of Produce, the one API whose requests may be as long as the broker's setting says.
 const PRODUCE: i16 = 0;
@@ -134,7 +134,7 @@ impl FrameReader {
     /// The next frame without its length prefix. Cancel-safe: what was received stays here.
     pub async fn next(
         &mut self,
-        stream: &TcpStream,
+        stream: &Transport,
         slot: &Slot,
         shared: &Shared,
     ) -> Result<Bytes, FrameError> {
@@ -159,7 +159,7 @@ impl FrameReader {
     /// Reads once through the shared buffer. The common case, one whole frame in one read, is one copy.
     fn receive(
         &mut self,
-        stream: &TcpStream,
+        stream: &Transport,
         shared: &Shared,
     ) -> Result<Option<Bytes>, FrameError> {
         let mut scratch = shared.scratch.borrow_mut();
@@ -245,7 +245,7 @@ impl FrameReader {
     /// Receives the rest of the frame under way, straight into its own buffer.
     async fn finish_partial(
         &mut self,
-        stream: &TcpStream,
+        stream: &Transport,
         slot: &Slot,
         shared: &Shared,
     ) -> Result<Bytes, FrameError> {
@@ -321,7 +321,7 @@ impl Partial {
         })
     }
 
-    fn receive(&mut self, stream: &TcpStream) -> io::Result<usize> {
+    fn receive(&mut self, stream: &Transport) -> io::Result<usize> {
         let room =
             (self.buffer.capacity() - self.buffer.len()).min(self.declared - self.buffer.len());
         stream.try_read_buf(&mut (&mut self.buffer).limit(room))
@@ -330,7 +330,7 @@ impl Partial {
     /// Waits for more bytes, unless the client sends nothing, or too little while others need memory.
     async fn wait(
         &mut self,
-        stream: &TcpStream,
+        stream: &Transport,
         slot: &Slot,
         budget: &FrameBudget,
     ) -> Result<(), FrameError> {
@@ -391,20 +391,11 @@ mod tests {
     use std::time::Duration;
 
     use tokio::io::AsyncWriteExt as _;
-    use tokio::net::TcpListener;
 
     use super::*;
 
     /// Kafka's default of `socket.request.max.bytes`.
     const REQUEST_MAX_BYTES: usize = 104_857_600;
-
-    async fn pair() -> (TcpStream, TcpStream) {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let client = TcpStream::connect(listener.local_addr().unwrap())
-            .await
-            .unwrap();
-        (client, listener.accept().await.unwrap().0)
-    }
 
     fn framed(body: &[u8]) -> Vec<u8> {
         let mut bytes = (body.len() as u32).to_be_bytes().to_vec();
@@ -421,7 +412,7 @@ mod tests {
 
     /// Sends `bytes` in pieces of `step`, reads until an error, returns the frames and the error.
     async fn read_all(bytes: Vec<u8>, step: usize, shared: &Shared) -> (Vec<Bytes>, FrameError) {
-        let (mut client, server) = pair().await;
+        let (mut client, server) = Transport::pair().await;
         let sending = async move {
             for piece in bytes.chunks(step) {
                 // A refused client's socket may be closed already.
@@ -507,7 +498,7 @@ mod tests {
 
     #[tokio::test]
     async fn what_is_only_declared_is_not_allocated() {
-        let (mut client, server) = pair().await;
+        let (mut client, server) = Transport::pair().await;
         let shared = Shared::new(REQUEST_MAX_BYTES);
         let slot = Slot::default();
         let mut reader = FrameReader::default();
@@ -553,7 +544,7 @@ mod tests {
             FrameBudget::new(1_000_000),
         );
         let stall = async || {
-            let (mut client, server) = pair().await;
+            let (mut client, server) = Transport::pair().await;
             let mut begin = (10_000_000u32).to_be_bytes().to_vec();
             begin.extend_from_slice(&body(200_000));
             client.write_all(&begin).await.unwrap();

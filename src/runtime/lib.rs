@@ -21,6 +21,7 @@ mod pictures;
 mod response;
 mod slot;
 mod stalls;
+mod transport;
 
 use std::any::Any;
 
@@ -33,7 +34,6 @@ pub use limits::PICTURE_INTERVAL;
 pub use listener::{BindError, Listeners, Port, PortRow, bind_row};
 pub use open_files::{connections_allowed, raise_limit};
 pub use peers::{Gate, Neighbours};
-pub use response::Response;
 pub use stalls::StallBoard;
 use tokio::sync::mpsc;
 

@@ -13,12 +13,13 @@ use std::rc::Rc;
 use klar_base::ids::BrokerId;
 use klar_system::{HOLD, Hold};
 use socket2::{Domain, Protocol, Socket, Type};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::task::spawn_local;
 
 use super::connection;
 use super::driver::Driver;
 use super::limits::{ACCEPT_REST, LISTEN_BACKLOG, PORTS_TRIED};
+use super::transport::Transport;
 
 /// Why no port could be opened.
 #[derive(Debug, thiserror::Error)]
@@ -242,7 +243,7 @@ pub async fn accept(
     is_own: impl Fn(SocketAddr) -> bool,
 ) {
     loop {
-        match listener.accept().await {
+        match Transport::accept(&listener, &driver.switch).await {
             Ok((stream, peer)) => welcome(&driver, stream, peer, allowed, is_own(peer)),
             Err(error) if is_of_one_client(&error) => {}
             Err(error) => {
@@ -253,7 +254,7 @@ pub async fn accept(
     }
 }
 
-fn welcome(driver: &Rc<Driver>, stream: TcpStream, peer: SocketAddr, allowed: usize, own: bool) {
+fn welcome(driver: &Rc<Driver>, stream: Transport, peer: SocketAddr, allowed: usize, own: bool) {
     if driver.connections() >= allowed && !own {
         drop(stream);
         driver.note_refusal(

@@ -21,7 +21,6 @@ use klar_base::links::Links;
 use klar_broker::effect::PeerLane;
 pub use passage::Gate;
 use passage::{Cargo, Passage, WireFailed};
-use tokio::net::TcpStream;
 use tokio::sync::{Notify, watch};
 use tokio::task::{AbortHandle, spawn_local};
 
@@ -29,10 +28,11 @@ use super::Reports;
 use super::clock::Clock;
 use super::driver::Gone;
 use super::frame_reader::{FrameError, FrameReader, Shared};
-use super::kill::{KillSwitch, Socket};
+use super::kill::KillSwitch;
 use super::limits::{PEER_CONNECT_WAIT_US, TURN_BYTES};
 use super::response::Response;
 use super::slot::Slot;
+use super::transport::Transport;
 
 /// What a broker's thread knows of its cluster's other brokers. Kept by whoever starts them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -179,32 +179,30 @@ impl Peers {
         let _ = (self.tell)(PeerEvent::Lost(to, lane, loss.to_string()));
     }
 
-    async fn connect(&self, to: BrokerId) -> Result<Socket, Loss> {
+    async fn connect(&self, to: BrokerId) -> Result<Transport, Loss> {
         let address = self.neighbours.borrow().addresses.get(&to).copied();
         let address = address.ok_or(Loss::Unknown(to))?;
         let connecting = async {
             let passage = &self.passage;
             passage.pass(self.me, to, Cargo::Connection).await?;
-            let stream = TcpStream::connect(address).await.map_err(Loss::Refused)?;
+            let stream = Transport::connect(address, &self.switch).await;
+            let stream = stream.map_err(Loss::Refused)?;
             passage.pass(to, self.me, Cargo::Connection).await?;
-            Ok::<TcpStream, Loss>(stream)
+            Ok(stream)
         };
         let given_up = self.clock.now().plus_us(PEER_CONNECT_WAIT_US);
-        let stream = tokio::select! {
+        tokio::select! {
             // After a stall both are ready.
             biased;
-            connected = connecting => connected?,
-            () = self.clock.sleep_until(given_up) => return Err(Loss::ConnectTimedOut),
-        };
-        // A socket that refuses it is slower, not wrong.
-        let _ = stream.set_nodelay(true);
-        Ok(Socket::new(stream, &self.switch))
+            connected = connecting => connected,
+            () = self.clock.sleep_until(given_up) => Err(Loss::ConnectTimedOut),
+        }
     }
 
     /// Writes what is queued and tells what comes, until something ends it.
     async fn converse(
         &self,
-        stream: &TcpStream,
+        stream: &Transport,
         line: &Rc<Line>,
         to: BrokerId,
         lane: PeerLane,
@@ -247,7 +245,7 @@ impl Peers {
     /// Writes everything that waits, in order; returns the bytes written.
     async fn write_queued(
         &self,
-        stream: &TcpStream,
+        stream: &Transport,
         line: &Line,
         to: BrokerId,
         lane: PeerLane,

@@ -6,10 +6,10 @@
 use std::io::{self, IoSlice};
 
 use bytes::{Buf, Bytes};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::limits::{TURN_BYTES, WRITE_PARTS, WRITE_STALL};
+use super::transport::Transport;
 
 /// What is left of one response.
 #[derive(Debug)]
@@ -30,7 +30,7 @@ impl Response {
     ///
     /// # Errors
     /// The socket's, and `TimedOut` when the client takes nothing for too long.
-    pub async fn write_to(mut self, stream: &TcpStream) -> io::Result<usize> {
+    pub async fn write_to(mut self, stream: &Transport) -> io::Result<usize> {
         let written = match self.try_write(stream) {
             Ok(written) => written,
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => 0,
@@ -43,7 +43,7 @@ impl Response {
         Box::pin(self.write_rest(stream, written)).await
     }
 
-    async fn write_rest(mut self, stream: &TcpStream, mut written: usize) -> io::Result<usize> {
+    async fn write_rest(mut self, stream: &Transport, mut written: usize) -> io::Result<usize> {
         let mut turn = written;
         while !self.is_done() {
             match self.try_write(stream) {
@@ -70,7 +70,7 @@ impl Response {
         self.next == self.parts.len()
     }
 
-    fn try_write(&mut self, stream: &TcpStream) -> io::Result<usize> {
+    fn try_write(&mut self, stream: &Transport) -> io::Result<usize> {
         if self.is_done() {
             return Ok(0);
         }
@@ -109,17 +109,12 @@ impl Response {
 #[cfg(test)]
 mod tests {
     use tokio::io::AsyncReadExt as _;
-    use tokio::net::TcpListener;
 
     use super::*;
 
     #[tokio::test]
     async fn a_response_larger_than_the_socket_arrives_whole_and_in_order() {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let mut reader = TcpStream::connect(listener.local_addr().unwrap())
-            .await
-            .unwrap();
-        let (writer, _) = listener.accept().await.unwrap();
+        let (mut reader, writer) = Transport::pair().await;
         let parts: Vec<Bytes> = (0..300u32)
             .map(|part| Bytes::from(vec![part as u8; (part as usize * 137) % 90_000]))
             .collect();

@@ -9,7 +9,8 @@ use std::io;
 use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
-use tokio::net::TcpStream;
+
+use super::transport::Transport;
 
 /// The broker's answer to the request in flight.
 #[derive(Debug)]
@@ -72,7 +73,7 @@ impl Slot {
     }
 
     /// Waits until the client's side has something to read, or the connection is to be closed.
-    pub async fn readable_or_closed(&self, stream: &TcpStream) -> io::Result<Ready> {
+    pub async fn readable_or_closed(&self, stream: &Transport) -> io::Result<Ready> {
         poll_fn(|cx| {
             if self.poll_closing(cx).is_ready() {
                 return Poll::Ready(Ok(Ready::Closing));

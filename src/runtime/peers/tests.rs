@@ -11,7 +11,7 @@ use klar_wire::messages::api_versions::ApiVersionsRequest;
 use klar_wire::request::RequestHeader;
 use klar_wire::{ApiKey, Writer};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
