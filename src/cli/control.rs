@@ -7,9 +7,8 @@ use std::process::ExitCode;
 use clap::{Subcommand, ValueEnum};
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_cluster::control::{Ask, Heard, socket_of};
-use klar_inspect::{Command, Done, Failure, MAX_SLOWDOWN, one_line};
+use klar_inspect::{ClusterSnapshot, Command, Done, Failure, MAX_SLOWDOWN, one_line};
 use klar_system::{LocalClient, connect};
-use serde::Deserialize;
 
 use super::consume::{self, ConsumeArguments};
 use super::doctor;
@@ -238,25 +237,6 @@ pub enum CtlError {
     Usage(String),
 }
 
-/// The part of a snapshot that `topics list` prints.
-#[derive(Debug, Deserialize)]
-struct Listing {
-    topics: Vec<ListedTopic>,
-}
-
-#[derive(Debug, Deserialize)]
-struct ListedTopic {
-    name: String,
-    id: String,
-    partitions: Vec<ListedPartition>,
-}
-
-#[derive(Debug, Deserialize)]
-struct ListedPartition {
-    log_start: i64,
-    log_end: i64,
-}
-
 /// Asks and prints the answer.
 pub fn run(options: &Options, ctl: Ctl) -> ExitCode {
     let answered = options
@@ -274,7 +254,7 @@ pub fn run(options: &Options, ctl: Ctl) -> ExitCode {
 
 fn ask(dir: &Path, ctl: Ctl) -> Result<(), CtlError> {
     match ctl {
-        Ctl::Snapshot => print_json(&snapshot(dir)?),
+        Ctl::Snapshot => print_json(&snapshot_json(dir)?),
         Ctl::Events(arguments) => events::print(&snapshot(dir)?, arguments),
         Ctl::Doctor { client_id } => doctor::print(&snapshot(dir)?, client_id.as_deref()),
         Ctl::Files(arguments) => list_files(dir, &arguments),
@@ -427,8 +407,13 @@ fn topics_command(topics: Topics) -> Command {
     }
 }
 
-/// The picture the window draws, as JSON.
-pub fn snapshot(dir: &Path) -> Result<String, CtlError> {
+/// Fetches a snapshot from the running klar.
+pub fn snapshot(dir: &Path) -> Result<ClusterSnapshot, CtlError> {
+    serde_json::from_str(&snapshot_json(dir)?).map_err(CtlError::Strange)
+}
+
+/// Fetches a snapshot exactly as the running klar wrote it, including fields that this version does not know.
+fn snapshot_json(dir: &Path) -> Result<String, CtlError> {
     let (line, _) = converse(dir, &Ask::Snapshot)?;
     let line = line.trim_end();
     match line
@@ -442,9 +427,8 @@ pub fn snapshot(dir: &Path) -> Result<String, CtlError> {
     }
 }
 
-fn list(snapshot: &str) -> Result<(), CtlError> {
-    let listing: Listing = serde_json::from_str(snapshot).map_err(CtlError::Strange)?;
-    for topic in listing.topics {
+fn list(snapshot: &ClusterSnapshot) -> Result<(), CtlError> {
+    for topic in &snapshot.topics {
         let offsets: i64 = topic
             .partitions
             .iter()

@@ -16,7 +16,6 @@ use klar_inspect::{
     Compression, CopyForecast, CopyGroups, CopyPlan, CopySlice, CopyState, CopyTopic, Failure,
     Field, FieldChange, FieldRule, MAX_LAST_RECORDS, one_line,
 };
-use serde::Deserialize;
 
 use super::consume::moment;
 use super::control::{CtlError, snapshot};
@@ -328,16 +327,9 @@ impl CopyArguments {
     }
 }
 
-/// The part of a snapshot that says where the running klar listens.
-#[derive(Deserialize)]
-struct Picture {
-    bootstrap: String,
-}
-
 fn end(connect: Option<&str>, config: Option<&Path>, dir: &Path) -> Result<CopyEnd, CtlError> {
     if connect.is_none() && config.is_none() {
-        let picture: Picture = serde_json::from_str(&snapshot(dir)?).map_err(CtlError::Strange)?;
-        return end(Some(&picture.bootstrap), None, dir);
+        return end(Some(&snapshot(dir)?.bootstrap), None, dir);
     }
     let access =
         Access::open(connect, config).map_err(|error| CtlError::Usage(error.to_string()))?;

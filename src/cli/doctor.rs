@@ -1,35 +1,13 @@
 //! `klar ctl doctor`: where each client dialed, which addresses Metadata returned, whether it arrived there.
 
-use klar_base::ids::Time;
-use klar_inspect::{
-    Arrival, AskedApi, Checkup, ClusterSnapshot, ConnectionSnapshot, ListenerSnapshot, one_line,
-};
-use serde::Deserialize;
+use klar_inspect::{Arrival, AskedApi, Checkup, ClusterSnapshot, one_line};
 
 use super::control::CtlError;
 use super::print::print_line;
 
-/// The part of a snapshot that clients are judged by.
-#[derive(Debug, Deserialize)]
-struct Picture {
-    time: Time,
-    connections: Vec<ConnectionSnapshot>,
-    gone: Vec<ConnectionSnapshot>,
-    #[serde(default)]
-    listeners: Vec<ListenerSnapshot>,
-}
-
 /// Prints what the brokers recorded of every client, or of those with a client id, the worst off first.
-pub fn print(snapshot: &str, client_id: Option<&str>) -> Result<(), CtlError> {
-    let picture: Picture = serde_json::from_str(snapshot).map_err(CtlError::Strange)?;
-    let picture = ClusterSnapshot {
-        time: picture.time,
-        connections: picture.connections,
-        gone: picture.gone,
-        listeners: picture.listeners,
-        ..ClusterSnapshot::default()
-    };
-    let mut checkups = picture.checkups(picture.time);
+pub fn print(snapshot: &ClusterSnapshot, client_id: Option<&str>) -> Result<(), CtlError> {
+    let mut checkups = snapshot.checkups(snapshot.time);
     if let Some(client_id) = client_id {
         checkups.retain(|checkup| checkup.client_id == client_id);
         if checkups.is_empty() {

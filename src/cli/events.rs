@@ -2,8 +2,7 @@
 
 use clap::{ArgGroup, Args};
 use klar_base::ids::{BrokerId, PartitionIndex};
-use klar_inspect::{Event, EventFilter, EventForm, EventGroup, EventSubject};
-use serde::Deserialize;
+use klar_inspect::{ClusterSnapshot, EventFilter, EventForm, EventGroup, EventSubject};
 
 use super::control::{CtlError, broker, partition};
 use super::print::{print_json, print_line};
@@ -34,22 +33,15 @@ pub struct EventsArguments {
     find: Option<String>,
 }
 
-/// The part of a snapshot that is printed.
-#[derive(Debug, Deserialize)]
-struct Told {
-    events: Vec<Event>,
-}
-
 /// Prints the events of a snapshot that were asked for, oldest first.
-pub fn print(snapshot: &str, arguments: EventsArguments) -> Result<(), CtlError> {
-    let told: Told = serde_json::from_str(snapshot).map_err(CtlError::Strange)?;
+pub fn print(snapshot: &ClusterSnapshot, arguments: EventsArguments) -> Result<(), CtlError> {
     let form = if arguments.json {
         EventForm::JsonLines
     } else {
         EventForm::Text
     };
     let filter = filter(arguments);
-    for event in told.events.iter().filter(|event| filter.takes(event)) {
+    for event in snapshot.events.iter().filter(|event| filter.takes(event)) {
         let line = event.line(form);
         match form {
             EventForm::JsonLines => print_json(&line)?,

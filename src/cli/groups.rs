@@ -5,8 +5,10 @@ use std::path::Path;
 
 use clap::{Args, Subcommand};
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_inspect::{Command, Place, ResetRow, ResetTo, one_line};
-use serde::Deserialize;
+use klar_inspect::{
+    ClusterSnapshot, Command, GroupOffset, GroupSnapshot, GroupType, PartitionSnapshot, Place,
+    ResetRow, ResetTo, TopicSnapshot, one_line,
+};
 
 use super::control::{CtlError, carry_out, partition, snapshot};
 use super::print::print_line;
@@ -76,76 +78,13 @@ struct To {
     from_group: Option<String>,
 }
 
-/// The part of a snapshot that groups are printed from.
-#[derive(Debug, Deserialize)]
-struct Picture {
-    topics: Vec<Topic>,
-    groups: Vec<Group>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Topic {
-    name: String,
-    partitions: Vec<Partition>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Partition {
-    log_start: i64,
-    high_watermark: i64,
-}
-
-#[derive(Debug, Deserialize)]
-struct Group {
-    group: String,
-    kind: String,
-    state: String,
-    assignor: String,
-    generation: i32,
-    coordinator: i32,
-    offsets_partition: i32,
-    members: Vec<Member>,
-    offsets: Vec<Committed>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Member {
-    id: String,
-    instance: Option<String>,
-    client_id: String,
-    host: String,
-    /// `classic` or `consumer`.
-    protocol: String,
-    subscribed: Vec<String>,
-    assigned: Vec<Assigned>,
-    reconciliation: Option<Reconciliation>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Reconciliation {
-    revoking: Vec<Assigned>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Assigned {
-    topic: String,
-    partitions: Vec<i32>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Committed {
-    topic: String,
-    partition: i32,
-    committed: i64,
-}
-
 /// Asks and prints.
 pub fn run(dir: &Path, groups: Groups) -> Result<(), CtlError> {
     match groups {
-        Groups::List => list(&read(dir)?),
+        Groups::List => list(&snapshot(dir)?),
         Groups::Describe { group } => {
-            let picture = read(dir)?;
-            describe(&picture, picture.group(&group)?)
+            let picture = snapshot(dir)?;
+            describe(&picture, find_group(&picture, &group)?)
         }
         Groups::Reset(arguments) => reset(dir, &arguments),
         Groups::Delete { group, yes: true } => tell(dir, Command::DeleteGroup { group }),
@@ -164,76 +103,53 @@ pub fn run(dir: &Path, groups: Groups) -> Result<(), CtlError> {
     }
 }
 
-fn read(dir: &Path) -> Result<Picture, CtlError> {
-    serde_json::from_str(&snapshot(dir)?).map_err(CtlError::Strange)
-}
-
 fn tell(dir: &Path, command: Command) -> Result<(), CtlError> {
     print_line(&carry_out(dir, command)?.sentence)
 }
 
-impl Member {
-    /// What it is assigned, and what it has not revoked yet.
-    fn owned(&self) -> impl Iterator<Item = &Assigned> {
-        let revoking = self.reconciliation.iter().flat_map(|one| &one.revoking);
-        self.assigned.iter().chain(revoking)
+fn find_group<'a>(picture: &'a ClusterSnapshot, name: &str) -> Result<&'a GroupSnapshot, CtlError> {
+    match picture.group(name) {
+        Some(group) => Ok(group),
+        None => Err(CtlError::Usage(format!("there is no group {name}"))),
     }
 }
 
-impl Picture {
-    fn group(&self, name: &str) -> Result<&Group, CtlError> {
-        let found = self.groups.iter().find(|group| group.group == name);
-        found.ok_or_else(|| CtlError::Usage(format!("there is no group {name}")))
-    }
+/// Every partition that the group has committed, owns or subscribes to.
+fn group_partitions(picture: &ClusterSnapshot, group: &GroupSnapshot) -> BTreeSet<Place> {
+    let committed = group.offsets.iter().map(|o| (o.topic.clone(), o.partition));
+    let assigned = group.members.iter().flat_map(|member| member.owned());
+    let assigned = assigned.flat_map(|a| a.partitions.iter().map(|p| (a.topic.clone(), *p)));
+    let subscribed = group.members.iter().flat_map(|member| &member.subscribed);
+    let topics = subscribed.filter_map(|name| picture.topic(name));
+    let subscribed = topics.flat_map(|topic| topic_partitions(topic));
+    committed.chain(assigned).chain(subscribed).collect()
+}
 
-    fn partition(&self, topic: &str, index: i32) -> Option<&Partition> {
-        let topic = self.topics.iter().find(|found| found.name == topic)?;
-        topic.partitions.get(usize::try_from(index).ok()?)
+fn topic_partitions(topic: &TopicSnapshot) -> impl Iterator<Item = Place> {
+    let partitions = topic.partitions.iter();
+    partitions.map(|partition| (topic.name.clone(), partition.index))
+}
+
+fn lag(committed: Offset, partition: &PartitionSnapshot) -> i64 {
+    (partition.high_watermark - committed).max(0)
+}
+
+fn protocol_name(protocol: GroupType) -> &'static str {
+    match protocol {
+        GroupType::Classic => "classic",
+        GroupType::Consumer => "consumer",
     }
 }
 
-impl Group {
-    /// Every partition it has committed, owns or subscribes to.
-    fn places(&self, picture: &Picture) -> BTreeSet<(String, i32)> {
-        let committed = self.offsets.iter().map(|o| (o.topic.clone(), o.partition));
-        let assigned = self.members.iter().flat_map(Member::owned);
-        let assigned = assigned.flat_map(|a| a.partitions.iter().map(|p| (a.topic.clone(), *p)));
-        let subscribed = self.members.iter().flat_map(|member| &member.subscribed);
-        let topics = subscribed.filter_map(|name| picture.topics.iter().find(|t| t.name == *name));
-        let subscribed = topics.flat_map(|topic| {
-            let indices = (0..).zip(&topic.partitions).map(|(index, _)| index);
-            indices.map(|index| (topic.name.clone(), index))
-        });
-        committed.chain(assigned).chain(subscribed).collect()
-    }
-
-    fn committed(&self, topic: &str, index: i32) -> Option<i64> {
-        let mut offsets = self.offsets.iter();
-        let found = offsets.find(|o| o.topic == topic && o.partition == index);
-        found.map(|offset| offset.committed)
-    }
-
-    fn owner(&self, topic: &str, index: i32) -> Option<&Member> {
-        let owns = |a: &Assigned| a.topic == topic && a.partitions.contains(&index);
-        let mut members = self.members.iter();
-        members.find(|member| member.owned().any(owns))
-    }
-
-    fn lag(&self, picture: &Picture, topic: &str, index: i32) -> Option<i64> {
-        let partition = picture.partition(topic, index)?;
-        let committed = self.committed(topic, index)?;
-        Some((partition.high_watermark - committed).max(0))
-    }
-}
-
-fn list(picture: &Picture) -> Result<(), CtlError> {
+fn list(picture: &ClusterSnapshot) -> Result<(), CtlError> {
     for group in &picture.groups {
         let committed = group.offsets.iter();
-        let lags = committed.filter_map(|o| group.lag(picture, &o.topic, o.partition));
+        let lags = committed
+            .filter_map(|o| Some(lag(o.committed, picture.partition(&o.topic, o.partition)?)));
         let line = format!(
             "{}\t{}\t{}\t{} members\tlag {}\tbroker {}",
             one_line(&group.group),
-            group.kind,
+            protocol_name(group.kind),
             group.state,
             group.members.len(),
             or_dash(lags.reduce(|sum, lag| sum + lag)),
@@ -244,7 +160,7 @@ fn list(picture: &Picture) -> Result<(), CtlError> {
     Ok(())
 }
 
-fn describe(picture: &Picture, group: &Group) -> Result<(), CtlError> {
+fn describe(picture: &ClusterSnapshot, group: &GroupSnapshot) -> Result<(), CtlError> {
     let assignor = match group.assignor.as_str() {
         "" => "-".into(),
         assignor => one_line(assignor),
@@ -252,7 +168,7 @@ fn describe(picture: &Picture, group: &Group) -> Result<(), CtlError> {
     print_line(&format!(
         "{}\t{}\t{}\tgeneration {}\t{assignor}\tbroker {} (__consumer_offsets-{})",
         one_line(&group.group),
-        group.kind,
+        protocol_name(group.kind),
         group.state,
         group.generation,
         group.coordinator,
@@ -266,28 +182,29 @@ fn describe(picture: &Picture, group: &Group) -> Result<(), CtlError> {
             one_line(&member.client_id),
             one_line(&member.id),
             member.host,
-            member.protocol
+            protocol_name(member.protocol)
         ))?;
     }
-    for (topic, index) in group.places(picture) {
+    for (topic, index) in group_partitions(picture, group) {
         let Some(partition) = picture.partition(&topic, index) else {
             continue;
         };
         let owner = group.owner(&topic, index);
+        let committed = group.offset(&topic, index).map(|offset| offset.committed);
         print_line(&format!(
             "{topic}-{index}\tcommitted {}\tend {}\tlag {}\t{}\t{}",
-            or_dash(group.committed(&topic, index)),
+            or_dash(committed),
             partition.high_watermark,
-            or_dash(group.lag(picture, &topic, index)),
+            or_dash(committed.map(|committed| lag(committed, partition))),
             one_line(owner.map_or("-", |member| &member.client_id)),
-            receives(group.committed(&topic, index), partition),
+            receives(committed, partition),
         ))?;
     }
     Ok(())
 }
 
 /// What a group is really given of a partition from here on.
-fn receives(committed: Option<i64>, partition: &Partition) -> String {
+fn receives(committed: Option<Offset>, partition: &PartitionSnapshot) -> String {
     let (start, end) = (partition.log_start, partition.high_watermark);
     let Some(committed) = committed else {
         let all = (end - start).max(0);
@@ -303,7 +220,7 @@ fn receives(committed: Option<i64>, partition: &Partition) -> String {
 }
 
 fn reset(dir: &Path, arguments: &ResetArguments) -> Result<(), CtlError> {
-    let picture = read(dir)?;
+    let picture = snapshot(dir)?;
     let rows = rows(&picture, arguments)?;
     let to = to(dir, &picture, arguments, &rows)?;
     let rows: Vec<ResetRow> = rows.into_iter().map(|row| row.to(&to)).collect();
@@ -348,24 +265,22 @@ fn or_dash(number: Option<impl ToString>) -> String {
 
 /// The chosen partitions as they are. A group that does not exist yet has those of the topics that are named, or of
 /// the group it is to go on from.
-fn rows(picture: &Picture, arguments: &ResetArguments) -> Result<Vec<ResetRow>, CtlError> {
+fn rows(picture: &ClusterSnapshot, arguments: &ResetArguments) -> Result<Vec<ResetRow>, CtlError> {
     let group = picture.group(&arguments.group);
-    let mut places = match &group {
-        Ok(group) => group.places(picture),
-        Err(_) => BTreeSet::new(),
+    let mut places = match group {
+        Some(group) => group_partitions(picture, group),
+        None => BTreeSet::new(),
     };
     if let Some(other) = &arguments.to.from_group {
-        places.extend(picture.group(other)?.places(picture));
+        places.extend(group_partitions(picture, find_group(picture, other)?));
     }
     if let Some(name) = &arguments.topic {
-        let found = picture.topics.iter().find(|topic| topic.name == *name);
+        let found = picture.topic(name);
         let found = found.ok_or_else(|| CtlError::Usage(format!("there is no topic {name}")))?;
-        let indices = (0..).zip(&found.partitions).map(|(index, _)| index);
-        places.extend(indices.map(|index| (name.clone(), index)));
+        places.extend(topic_partitions(found));
         places.retain(|(topic, _)| topic == name);
     }
-    let chosen = arguments.partitions.iter();
-    let chosen: BTreeSet<(String, i32)> = chosen.map(|(t, p)| (t.clone(), p.0)).collect();
+    let chosen: BTreeSet<Place> = arguments.partitions.iter().cloned().collect();
     if let Some((topic, index)) = chosen
         .iter()
         .find(|(t, p)| picture.partition(t, *p).is_none())
@@ -383,25 +298,19 @@ fn rows(picture: &Picture, arguments: &ResetArguments) -> Result<Vec<ResetRow>, 
         places.extend(chosen.iter().cloned());
         places.retain(|place| chosen.contains(place));
     }
-    let row = |(topic, index): (String, i32)| {
-        let partition = picture.partition(&topic, index)?;
-        let now = group.as_ref().ok();
-        let now = now.and_then(|group| group.committed(&topic, index));
+    let row = |place: Place| {
+        let partition = picture.partition(&place.0, place.1)?;
+        let now = group.and_then(|group| group.offset(&place.0, place.1));
+        let now = now.map(|offset| offset.committed);
         let (start, end) = (partition.log_start, partition.high_watermark);
-        let place = (topic, PartitionIndex(index));
-        Some(ResetRow::new(
-            place,
-            now.map(Offset),
-            Offset(start),
-            Offset(end),
-        ))
+        Some(ResetRow::new(place, now, start, end))
     };
     Ok(places.into_iter().filter_map(row).collect())
 }
 
 fn to(
     dir: &Path,
-    picture: &Picture,
+    picture: &ClusterSnapshot,
     arguments: &ResetArguments,
     rows: &[ResetRow],
 ) -> Result<ResetTo, CtlError> {
@@ -435,23 +344,22 @@ fn to(
         To {
             from_group: Some(other),
             ..
-        } => ResetTo::As(committed(picture.group(other)?)),
+        } => ResetTo::As(committed(find_group(picture, other)?)),
         _ => return Err(CtlError::Usage("say where to".into())),
     })
 }
 
-fn committed(group: &Group) -> BTreeMap<Place, Offset> {
-    let offsets = group.offsets.iter();
-    let one = |offset: &Committed| {
-        let place = (offset.topic.clone(), PartitionIndex(offset.partition));
-        (place, Offset(offset.committed))
-    };
-    offsets.map(one).collect()
+fn committed(group: &GroupSnapshot) -> BTreeMap<Place, Offset> {
+    let one = |offset: &GroupOffset| ((offset.topic.clone(), offset.partition), offset.committed);
+    group.offsets.iter().map(one).collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use clap::Parser as _;
+    use serde_json::{Value, json};
 
     use super::*;
 
@@ -461,27 +369,34 @@ mod tests {
         reset: ResetArguments,
     }
 
+    fn billing_group(members: &Value, offsets: &Value) -> GroupSnapshot {
+        let group = json!({
+            "group": "billing", "kind": "consumer", "state": "Reconciling", "assignor": "uniform", "generation": 2,
+            "coordinator": 1, "offsets_partition": 0, "orphaned": false, "since": 0, "protocol_type": "consumer", "cause": "",
+            "members": members, "offsets": offsets,
+        });
+        serde_json::from_value(group).unwrap()
+    }
+
     #[test]
     fn a_partition_belongs_to_its_member_until_it_is_revoked() {
-        let of = |index: i32| serde_json::json!([{"topic": "t", "partitions": [index]}]);
-        let group = serde_json::json!({
-            "group": "g", "kind": "consumer", "state": "Reconciling", "assignor": "uniform", "generation": 2,
-            "coordinator": 1, "offsets_partition": 0, "offsets": [],
-            "members": [{
-                "id": "m", "client_id": "c", "host": "/127.0.0.1", "protocol": "consumer", "subscribed": ["t"],
-                "assigned": of(0), "reconciliation": {"revoking": of(1)},
-            }],
-        });
-        let group: Group = serde_json::from_value(group).unwrap();
-        let owned = [0, 1, 2].map(|index| group.owner("t", index).is_some());
+        let of = |index: i32| json!([{"topic": "t", "partitions": [index]}]);
+        let members = json!([{
+            "id": "m", "client_id": "c", "host": "/127.0.0.1", "protocol": "consumer", "subscribed": ["t"],
+            "session_timeout_ms": 0, "rebalance_timeout_ms": 0, "epoch": 1, "assigned": of(0),
+            "reconciliation": {"state": "UNREVOKED_PARTITIONS", "revoking": of(1), "target": of(0)},
+        }]);
+        let group = billing_group(&members, &json!([]));
+        let owned = [0, 1, 2].map(|index| group.owner("t", PartitionIndex(index)).is_some());
         assert_eq!(owned, [true, true, false]);
     }
 
     #[test]
     fn what_is_received_begins_at_the_log_start_and_says_what_was_deleted() {
-        let partition = Partition {
-            log_start: 4_000,
-            high_watermark: 5_000,
+        let partition = PartitionSnapshot {
+            log_start: Offset(4_000),
+            high_watermark: Offset(5_000),
+            ..PartitionSnapshot::default()
         };
         for (committed, said) in [
             (Some(4_200), "receives up to 800"),
@@ -494,38 +409,28 @@ mod tests {
                 "no commit: auto.offset.reset decides, earliest receives up to 1000",
             ),
         ] {
-            assert_eq!(receives(committed, &partition), said);
+            assert_eq!(receives(committed.map(Offset), &partition), said);
         }
     }
 
     /// One topic of two partitions, of which a group has committed the second.
-    fn picture() -> Picture {
-        let partition = || Partition {
-            log_start: 0,
-            high_watermark: 9,
+    fn picture() -> ClusterSnapshot {
+        let partition = |index| PartitionSnapshot {
+            index: PartitionIndex(index),
+            high_watermark: Offset(9),
+            ..PartitionSnapshot::default()
         };
-        let committed = Committed {
-            topic: "orders".to_owned(),
-            partition: 1,
-            committed: 5,
-        };
-        let group = Group {
-            group: "billing".to_owned(),
-            kind: "classic".to_owned(),
-            state: "Empty".to_owned(),
-            assignor: String::new(),
-            generation: 0,
-            coordinator: 1,
-            offsets_partition: 0,
-            members: Vec::new(),
-            offsets: vec![committed],
-        };
-        Picture {
-            topics: vec![Topic {
+        let offsets = json!([
+            {"topic": "orders", "partition": 1, "committed": 5, "leader_epoch": 0, "metadata": "", "at": 0},
+        ]);
+        ClusterSnapshot {
+            topics: vec![Arc::new(TopicSnapshot {
                 name: "orders".to_owned(),
-                partitions: vec![partition(), partition()],
-            }],
-            groups: vec![group],
+                partitions: vec![partition(0), partition(1)],
+                ..TopicSnapshot::default()
+            })],
+            groups: vec![Arc::new(billing_group(&json!([]), &offsets))],
+            ..ClusterSnapshot::default()
         }
     }
 

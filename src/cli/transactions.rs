@@ -3,15 +3,16 @@
 //! Verbs, options and columns have the names of `kafka-transactions.sh`.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand, ValueEnum};
 use klar_base::ids::{Offset, PartitionIndex, ProducerEpoch, ProducerId, Time};
 use klar_inspect::{
-    Command, EndTransaction, OpenTransaction, ProducerPlan, ProducerSettings,
+    ClusterSnapshot, Command, EndTransaction, OpenTransaction, ProducerPlan, ProducerSettings,
     TRANSACTION_TIMEOUT_MS, TransactionSnapshot, TransactionalPlan, one_line,
 };
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use super::control::{CtlError, order, partition, snapshot};
 use super::print::{print_json, print_line};
@@ -130,26 +131,6 @@ impl From<How> for EndTransaction {
     }
 }
 
-/// The part of a snapshot that transactions are printed from.
-#[derive(Debug, Deserialize)]
-struct Picture {
-    time: Time,
-    transactions: Vec<TransactionSnapshot>,
-    topics: Vec<Topic>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Topic {
-    name: String,
-    partitions: Vec<Partition>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Partition {
-    index: PartitionIndex,
-    open_transactions: Vec<OpenTransaction>,
-}
-
 /// An open transaction that nobody will end.
 #[derive(Debug, PartialEq, Serialize)]
 struct Hanging<'a> {
@@ -168,19 +149,19 @@ pub fn run(dir: &Path, transactions: Transactions) -> Result<(), CtlError> {
         Transactions::List {
             duration_filter,
             json,
-        } => list(&read(dir)?, duration_filter, json),
+        } => list(&snapshot(dir)?, duration_filter, json),
         Transactions::Describe {
             transactional_id,
             json,
-        } => describe(&read(dir)?, &transactional_id, json),
+        } => describe(&snapshot(dir)?, &transactional_id, json),
         Transactions::FindHanging {
             topic,
             partition,
             max_transaction_timeout,
             json,
         } => {
-            let picture = read(dir)?;
-            let mut hanging = picture.hanging(max_transaction_timeout);
+            let picture = snapshot(dir)?;
+            let mut hanging = find_hanging(&picture, max_transaction_timeout);
             hanging.retain(|one| {
                 let in_topic = topic.as_ref().is_none_or(|topic| one.topic == topic);
                 in_topic && partition.is_none_or(|partition| one.partition.0 == partition)
@@ -243,67 +224,77 @@ impl StartArguments {
     }
 }
 
-fn read(dir: &Path) -> Result<Picture, CtlError> {
-    serde_json::from_str(&snapshot(dir)?).map_err(CtlError::Strange)
-}
-
 fn json_line(value: &impl Serialize) -> Result<(), CtlError> {
     print_json(&serde_json::to_string(value).map_err(CtlError::Strange)?)
 }
 
-impl Picture {
-    fn duration_ms(&self, transaction: &TransactionSnapshot) -> Option<i64> {
-        let began = transaction.began?;
-        Some(self.time.as_ms() - began.as_ms())
-    }
+fn duration_ms(picture: &ClusterSnapshot, transaction: &TransactionSnapshot) -> Option<i64> {
+    let began = transaction.began?;
+    Some(picture.time.as_ms() - began.as_ms())
+}
 
-    /// Open transactions that nobody has written to for so long, and that no coordinator will end there.
-    fn hanging(&self, minutes: i64) -> Vec<Hanging<'_>> {
-        let limit_ms = minutes.saturating_mul(60_000);
-        let mut found = Vec::new();
-        for topic in &self.topics {
-            for partition in &topic.partitions {
-                for open in &partition.open_transactions {
-                    let silent_ms = self.time.as_ms() - open.last_written.as_ms();
-                    if silent_ms > limit_ms && !self.is_coordinated(topic, partition, open) {
-                        found.push(Hanging {
-                            topic: &topic.name,
-                            partition: partition.index,
-                            producer_id: open.producer_id,
-                            producer_epoch: open.producer_epoch,
-                            start_offset: open.first,
-                            last_timestamp: open.last_written,
-                        });
-                    }
+/// Open transactions that nobody has written to for so long, and that no coordinator will end there.
+fn find_hanging(picture: &ClusterSnapshot, minutes: i64) -> Vec<Hanging<'_>> {
+    let limit_ms = minutes.saturating_mul(60_000);
+    let mut found = Vec::new();
+    for topic in &picture.topics {
+        for partition in &topic.partitions {
+            for open in &partition.open_transactions {
+                let silent_ms = picture.time.as_ms() - open.last_written.as_ms();
+                if silent_ms > limit_ms
+                    && !is_coordinated(picture, &topic.name, partition.index, open)
+                {
+                    found.push(Hanging {
+                        topic: &topic.name,
+                        partition: partition.index,
+                        producer_id: open.producer_id,
+                        producer_epoch: open.producer_epoch,
+                        start_offset: open.first,
+                        last_timestamp: open.last_written,
+                    });
                 }
             }
         }
-        found
     }
-
-    fn is_coordinated(&self, topic: &Topic, partition: &Partition, open: &OpenTransaction) -> bool {
-        let is_of = |one: &&TransactionSnapshot| {
-            one.producer_id == open.producer_id && one.state.is_under_way()
-        };
-        let mut transactions = self.transactions.iter().filter(is_of);
-        transactions.any(|one| {
-            let mut named = one.partitions.iter();
-            let is_named = named.any(|(name, p)| *name == topic.name && *p == partition.index);
-            // Of a large one the snapshot does not name all.
-            is_named || one.partition_count as usize > one.partitions.len()
-        })
-    }
+    found
 }
 
-fn list(picture: &Picture, longer_than_ms: Option<i64>, json: bool) -> Result<(), CtlError> {
+fn is_coordinated(
+    picture: &ClusterSnapshot,
+    topic: &str,
+    partition: PartitionIndex,
+    open: &OpenTransaction,
+) -> bool {
+    let is_of = |one: &&TransactionSnapshot| {
+        one.producer_id == open.producer_id && one.state.is_under_way()
+    };
+    let mut transactions = picture.transactions.iter().map(Arc::as_ref).filter(is_of);
+    transactions.any(|one| {
+        let mut named = one.partitions.iter();
+        let is_named = named.any(|(name, p)| name == topic && *p == partition);
+        // Of a large one the snapshot does not name all.
+        is_named || one.partition_count as usize > one.partitions.len()
+    })
+}
+
+fn list(
+    picture: &ClusterSnapshot,
+    longer_than_ms: Option<i64>,
+    json: bool,
+) -> Result<(), CtlError> {
     let is_asked_for = |one: &&TransactionSnapshot| match longer_than_ms {
-        Some(ms) if ms >= 0 => picture.duration_ms(one).is_some_and(|lasted| lasted > ms),
+        Some(ms) if ms >= 0 => duration_ms(picture, one).is_some_and(|lasted| lasted > ms),
         _ => true,
     };
     if !json {
         print_line("TransactionalId\tCoordinator\tProducerId\tTransactionState")?;
     }
-    for one in picture.transactions.iter().filter(is_asked_for) {
+    for one in picture
+        .transactions
+        .iter()
+        .map(Arc::as_ref)
+        .filter(is_asked_for)
+    {
         if json {
             json_line(one)?;
             continue;
@@ -319,9 +310,8 @@ fn list(picture: &Picture, longer_than_ms: Option<i64>, json: bool) -> Result<()
     Ok(())
 }
 
-fn describe(picture: &Picture, id: &str, json: bool) -> Result<(), CtlError> {
-    let found = picture.transactions.iter().find(|one| one.id == id);
-    let Some(one) = found else {
+fn describe(picture: &ClusterSnapshot, id: &str, json: bool) -> Result<(), CtlError> {
+    let Some(one) = picture.transaction(id) else {
         return Err(CtlError::Usage(format!(
             "no coordinator knows the transactional id {id}"
         )));
@@ -347,7 +337,7 @@ fn describe(picture: &Picture, id: &str, json: bool) -> Result<(), CtlError> {
             "CurrentTransactionStartTimeMs",
             number(one.began.map(Time::as_ms)),
         ),
-        ("TransactionDurationMs", number(picture.duration_ms(one))),
+        ("TransactionDurationMs", number(duration_ms(picture, one))),
         ("TopicPartitions", partitions.join(",")),
     ] {
         print_line(&format!("{name}\t{value}"))?;
@@ -355,7 +345,11 @@ fn describe(picture: &Picture, id: &str, json: bool) -> Result<(), CtlError> {
     Ok(())
 }
 
-fn print_hanging(picture: &Picture, hanging: &[Hanging<'_>], json: bool) -> Result<(), CtlError> {
+fn print_hanging(
+    picture: &ClusterSnapshot,
+    hanging: &[Hanging<'_>],
+    json: bool,
+) -> Result<(), CtlError> {
     if json {
         return hanging.iter().try_for_each(json_line);
     }
@@ -381,7 +375,7 @@ fn print_hanging(picture: &Picture, hanging: &[Hanging<'_>], json: bool) -> Resu
 #[cfg(test)]
 mod tests {
     use klar_base::ids::BrokerId;
-    use klar_inspect::TransactionState;
+    use klar_inspect::{PartitionSnapshot, TopicSnapshot, TransactionState};
 
     use super::*;
 
@@ -396,13 +390,14 @@ mod tests {
 
     #[test]
     fn a_transaction_hangs_when_no_coordinator_will_end_it_in_its_partition() {
-        let partition = |index, open_transactions| Partition {
+        let partition = |index, open_transactions| PartitionSnapshot {
             index: PartitionIndex(index),
             open_transactions,
+            ..PartitionSnapshot::default()
         };
-        let picture = Picture {
+        let picture = ClusterSnapshot {
             time: Time::from_ms(60_000 * 100),
-            transactions: vec![TransactionSnapshot {
+            transactions: vec![Arc::new(TransactionSnapshot {
                 id: "pay".into(),
                 coordinator: BrokerId(1),
                 producer_id: ProducerId(7),
@@ -414,21 +409,23 @@ mod tests {
                 timeout_ms: 60_000,
                 partitions: vec![("orders".into(), PartitionIndex(0))],
                 partition_count: 1,
-            }],
-            topics: vec![Topic {
+            })],
+            topics: vec![Arc::new(TopicSnapshot {
                 name: "orders".into(),
                 partitions: vec![
                     partition(0, vec![open(7, 20), open(8, 5)]),
                     partition(1, vec![open(7, 20), open(9, 16)]),
                 ],
-            }],
+                ..TopicSnapshot::default()
+            })],
+            ..ClusterSnapshot::default()
         };
-        let found = picture.hanging(15);
+        let found = find_hanging(&picture, 15);
         let found: Vec<_> = found
             .iter()
             .map(|h| (h.partition.0, h.producer_id.0))
             .collect();
         assert_eq!(found, [(1, 7), (1, 9)]);
-        assert_eq!(picture.hanging(0).len(), 3);
+        assert_eq!(find_hanging(&picture, 0).len(), 3);
     }
 }

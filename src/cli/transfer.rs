@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 
 use klar_inspect::amounts::counted;
 use klar_inspect::{Command, TransferSnapshot, TransferState};
-use serde::Deserialize;
 
 use super::control::{CtlError, carry_out, snapshot};
 use super::interrupt;
@@ -19,16 +18,11 @@ const LOOKED_EVERY: Duration = Duration::from_millis(50);
 /// Between two lines on the terminal.
 pub const SHOWN_EVERY: Duration = Duration::from_millis(500);
 
-/// The part of a snapshot that says how far transfers are.
-#[derive(Debug, Deserialize)]
-struct Picture {
-    transfers: Vec<TransferSnapshot>,
-}
-
 /// Runs the command to its end and prints what came of it.
 pub fn run(dir: &Path, command: Command) -> Result<(), CtlError> {
     let interrupted = interrupt::listen().map_err(CtlError::Silent)?;
-    let before = transfers(dir)?.iter().map(|one| one.id).max().unwrap_or(0);
+    let earlier = snapshot(dir)?.transfers;
+    let before = earlier.iter().map(|one| one.id).max().unwrap_or(0);
     let (sender, ended) = mpsc::channel();
     let (asked, other) = (command.clone(), dir.to_owned());
     std::thread::spawn(move || {
@@ -54,7 +48,7 @@ pub fn run(dir: &Path, command: Command) -> Result<(), CtlError> {
         }
         shown = Instant::now();
         // While klar stops it shows nothing more; what became of the transfer comes all the same.
-        let now = transfers(dir).unwrap_or_default();
+        let now = snapshot(dir).unwrap_or_default().transfers;
         let Some(transfer) = find(&now, &command, before) else {
             continue;
         };
@@ -69,11 +63,6 @@ pub fn run(dir: &Path, command: Command) -> Result<(), CtlError> {
     };
     clear_progress();
     print_line(&outcome?.sentence)
-}
-
-fn transfers(dir: &Path) -> Result<Vec<TransferSnapshot>, CtlError> {
-    let picture: Picture = serde_json::from_str(&snapshot(dir)?).map_err(CtlError::Strange)?;
-    Ok(picture.transfers)
 }
 
 /// The transfer that this command began: the first one after those before it.

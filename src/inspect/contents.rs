@@ -89,6 +89,7 @@ pub struct Lane {
     /// First offset and one past the last offset of each batch in the range.
     pub batches: Vec<(Offset, Offset)>,
     /// What the keys seen most in the range are called, the first [`LANE_KEYS`].
+    #[serde(default)]
     pub keys: Vec<KeyStart>,
     /// By where they begin.
     #[serde(default)]

@@ -70,6 +70,7 @@ pub struct ClusterSnapshot {
     /// Topics waiting out their undo time: name and the moment they go.
     pub deleting: Vec<(String, Time)>,
     /// What start files made that were applied lately.
+    #[serde(default)]
     pub made: Vec<Made>,
     /// Records on their way from files and to files.
     #[serde(default)]

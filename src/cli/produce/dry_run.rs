@@ -29,10 +29,7 @@ const SHOWN_CHARS: usize = 200;
 pub fn run(dir: &Path, plan: &ImportPlan, sample: &Sample) -> Result<(), CtlError> {
     preview(&plan.file, sample)?;
     let limits = match snapshot(dir) {
-        Ok(json) => {
-            let snapshot = serde_json::from_str(&json).map_err(CtlError::Strange)?;
-            TopicLimits::of(&snapshot, &plan.topic)
-        }
+        Ok(snapshot) => TopicLimits::of(&snapshot, &plan.topic),
         Err(CtlError::NobodyThere { .. }) => {
             print_line(
                 "No klar is running: the file is checked against a new topic with Kafka's defaults.",
