@@ -279,15 +279,17 @@ fn a_restart_without_a_port_listens_where_it_did() {
 }
 
 /// Some clients take `localhost` for `::1`, others for 127.0.0.1; each stays on the address by which it came in.
+/// On a machine without IPv6, such as many containers, klar must still serve at 127.0.0.1.
 #[test]
 fn clients_come_in_at_either_loopback_address() {
-    if std::net::TcpListener::bind("[::1]:0").is_err() {
-        return;
-    }
+    let hosts: &[&str] = match std::net::TcpListener::bind("[::1]:0") {
+        Ok(_) => &["127.0.0.1", "[::1]"],
+        Err(_) => &["127.0.0.1"],
+    };
     let dir = fresh_dir();
     let klar = Klar::on(dir.path());
     let port = klar.ready.bootstrap.rsplit(':').next().unwrap();
-    for (n, host) in ["127.0.0.1", "[::1]"].into_iter().enumerate() {
+    for (n, host) in hosts.iter().enumerate() {
         let mut client = Client::connect(&format!("{host}:{port}")).unwrap();
         client.make_topic("t");
         assert_eq!(client.produce("t", b"a").unwrap(), n as i64);
