@@ -46,6 +46,14 @@ use self::tls::Tls;
 pub use self::trouble::{Trouble, failure};
 use self::trust::Checks;
 
+/// The parsers that the fuzz target `key_stores` calls.
+#[doc(hidden)]
+pub mod parsers {
+    pub use crate::certificate::{Certificate, common_name};
+    pub use crate::identity::Identities;
+    pub use crate::stores::{Store, Unlock};
+}
+
 /// How long a connection may take to open, unless `socket.connection.setup.timeout.ms` is set.
 const SETUP_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often the terminal asks for the same password.

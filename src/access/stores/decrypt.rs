@@ -10,8 +10,9 @@ use ring::{digest, pbkdf2};
 use super::{StoreError, utf16};
 use crate::der::{Der, Malformed, OCTETS};
 
-/// Java's limit, too.
-const MAX_ITERATIONS: u32 = 5_000_000;
+/// Java has the same limit. A fuzzer would take that many iterations for a hang, so it gets no more than keytool writes.
+#[allow(unexpected_cfgs, reason = "tests/fuzz sets it")]
+const MAX_ITERATIONS: u32 = if cfg!(fuzzing) { 10_000 } else { 5_000_000 };
 const UNUSUAL: StoreError = StoreError::Unsupported("an unusual kind of encryption");
 
 const PBES2: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01\x05\x0d";

@@ -25,6 +25,7 @@ pub const TOPIC: &str = "t";
 pub struct Drive {
     pub broker: Broker,
     pub now: Time,
+    disk: MemoryDisk,
     connections: [ConnectionId; 2],
     next: u64,
 }
@@ -41,10 +42,11 @@ impl Drive {
             durability: Durability::Os,
             settings: Vec::new(),
         };
-        let broker = Broker::open(config, Box::new(disk), 7, now)?;
+        let broker = Broker::open(config, Box::new(disk.clone()), 7, now)?;
         let mut drive = Drive {
             broker,
             now,
+            disk,
             connections: [ConnectionId(0); 2],
             next: 1,
         };
@@ -82,7 +84,16 @@ impl Drive {
                             self.connect(slot);
                         }
                     }
-                    Effect::Reply { .. } | Effect::NoReply { .. } | Effect::Note(_) => {}
+                    Effect::Clean { mut cleaning, .. } => {
+                        cleaning.step(&mut self.disk, u64::MAX, || true);
+                        self.broker.on_cleaned(self.now, cleaning);
+                    }
+                    // There is no other broker, so what is sent to one is lost.
+                    Effect::Send { .. } | Effect::Hangup { .. } => {}
+                    Effect::Reply { .. }
+                    | Effect::NoReply { .. }
+                    | Effect::Compacted { .. }
+                    | Effect::Note(_) => {}
                 }
             }
         }
