@@ -12,13 +12,15 @@ use klar_wire::records::{
 };
 
 use super::aborted::ABORTED_IN_SEGMENT;
-use super::config::TimestampType;
+use super::config::{LogConfig, TimestampType};
 use super::disk::Disk;
 use super::error::{AppendError, StorageError};
 use super::log::{Log, Note};
 use super::producers::{Marker, Verdict};
-use super::segment::Segment;
-use super::sync::note_unsynced;
+use super::segment::{LOG, Segment, file};
+use super::snapshots::drop_old_snapshots;
+use super::stable::AbortedLoader;
+use super::tail::Tail;
 
 /// Batches up to this size are copied so that they do not hold on to the frame they came in.
 pub const COPIED_BYTES: usize = 8 * 1024;
@@ -45,14 +47,14 @@ impl Log {
         batch: Bytes,
         as_leader: LeaderEpoch,
     ) -> Result<Appended, AppendError> {
-        let header = self.inspect(&batch)?;
+        let header = self.config.inspect(&batch)?;
         self.finish_cut(disk, now)?;
         if let Verdict::Duplicate(known) = self.producers.judge(&header)?
             && !planted(Plant::AcceptsDuplicates)
         {
             if known.last_offset >= self.sync.recovery_point {
                 // Read back it would be there, but after a failed sync nothing says that it stays.
-                self.check_writable()?;
+                self.sync.check_writable(&self.dir)?;
             }
             return Ok(Appended {
                 base: known.base_offset,
@@ -102,7 +104,7 @@ impl Log {
         Ok(Appended {
             base,
             last: header.last_offset(),
-            log_append_time_ms: self.stamp(header.max_timestamp_ms),
+            log_append_time_ms: self.config.stamp(header.max_timestamp_ms),
             duplicate: false,
         })
     }
@@ -135,7 +137,9 @@ impl Log {
                 batch.latest_timestamp(&mut 0)
             };
             self.write_batch(disk, now, &header, latest, batch.bytes())?;
-            self.hold_followed(header.base_offset, batch.bytes());
+            let limit = self.config.tail_bytes;
+            self.tail
+                .hold_followed(header.base_offset, batch.bytes(), limit);
             let first = appended.map_or(header.base_offset, |earlier| earlier.base);
             appended = Some(Appended {
                 base: first,
@@ -145,18 +149,6 @@ impl Log {
             });
         }
         Ok(appended)
-    }
-
-    /// Keeps a follower's batch in memory if it is short, as a copy: many batches came in one answer. Nobody reads
-    /// of a follower, but it may lead next.
-    fn hold_followed(&mut self, base: Offset, batch: &[u8]) {
-        if batch.len() <= COPIED_BYTES {
-            let limit = self.config.tail_bytes;
-            let copy = Bytes::copy_from_slice(batch);
-            self.tail.push(base, copy, limit, false);
-        } else {
-            self.tail.clear()
-        }
     }
 
     /// Has the newest batch stay in memory, however long it is, because followers are about to read it.
@@ -175,34 +167,6 @@ impl Log {
         }
     }
 
-    fn stamp(&self, timestamp_ms: i64) -> i64 {
-        match self.config.timestamp_type {
-            TimestampType::LogAppendTime => timestamp_ms,
-            TimestampType::CreateTime => -1,
-        }
-    }
-
-    /// The header of exactly one batch of acceptable size.
-    fn inspect(&self, batch: &[u8]) -> Result<BatchHeader, AppendError> {
-        let header = BatchHeader::parse(batch)?;
-        if header.total_bytes() != batch.len() {
-            return Err(AppendError::Malformed(BatchError::Cut {
-                have: batch.len(),
-                need: header.total_bytes(),
-            }));
-        }
-        check_counts(&header, 1)?;
-        let limit = self.config.max_message_bytes as usize;
-        if batch.len() > limit {
-            Err(AppendError::TooLarge {
-                bytes: batch.len(),
-                limit,
-            })
-        } else {
-            Ok(header)
-        }
-    }
-
     /// Writes a batch whose header is final. `latest_ms`: the latest timestamp of its records.
     fn write_batch(
         &mut self,
@@ -212,12 +176,15 @@ impl Log {
         latest: Option<i64>,
         batch: &[u8],
     ) -> Result<(), AppendError> {
-        self.check_writable()?;
+        self.sync.check_writable(&self.dir)?;
         self.attempt(disk, |log, disk| {
             log.roll_back_torn(disk)?;
             log.write_owner(disk)?;
             log.ready_active(disk)?;
-            log.roll_if_due(disk, now, header, batch.len())?;
+            let active = log.segments.active();
+            if let Some(cause) = active.roll_cause(&log.config, now, header, batch.len()) {
+                log.roll(disk, cause)?;
+            }
             let begins = log.epochs.assign(header.leader_epoch, header.base_offset);
             if begins || log.epochs_ahead {
                 let written = log.write_epochs(disk);
@@ -229,10 +196,12 @@ impl Log {
             log.write_at_end(disk, batch)
         })?;
         let interval = self.config.index_interval_bytes;
-        self.active_mut().appended(now, header, latest, interval);
+        self.segments
+            .active_mut()
+            .appended(now, header, latest, interval);
         let noted = BatchView::first(batch).map(|batch| self.producers.note(&batch, now));
         if let Ok(Some(aborted)) = noted {
-            self.note_aborted(aborted);
+            self.segments.note_aborted(aborted);
         }
         self.last_append = now;
         Ok(())
@@ -270,7 +239,7 @@ impl Log {
     }
 
     fn write_at_end(&mut self, disk: &mut dyn Disk, batch: &[u8]) -> Result<(), StorageError> {
-        let active = self.active();
+        let active = self.segments.active();
         let path = active.path(&self.dir);
         let position = active.facts.bytes;
         if position == 0 {
@@ -295,7 +264,7 @@ impl Log {
             self.torn = false;
             return Ok(());
         }
-        let active = self.active();
+        let active = self.segments.active();
         let path = active.path(&self.dir);
         match disk.truncate(&path, active.facts.bytes) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
@@ -312,54 +281,7 @@ impl Log {
         self.with_segment(last, |segment, around| {
             segment.prepare_to_grow(disk, around)
         })?;
-        self.hold_aborted(disk, last)
-    }
-
-    fn roll_if_due(
-        &mut self,
-        disk: &mut dyn Disk,
-        now: Time,
-        header: &BatchHeader,
-        bytes: usize,
-    ) -> Result<(), StorageError> {
-        match self.roll_cause(now, header, bytes) {
-            Some(cause) => self.roll(disk, cause),
-            None => Ok(()),
-        }
-    }
-
-    /// Why a batch must begin a new segment, if it must.
-    fn roll_cause(&self, now: Time, header: &BatchHeader, bytes: usize) -> Option<String> {
-        let active = self.active();
-        let facts = &active.facts;
-        if active.closed {
-            return Some("the file ends in damage".to_owned());
-        }
-        if facts.bytes == 0 {
-            return None;
-        }
-        let limit = u64::from(self.config.segment_bytes);
-        if facts.bytes + bytes as u64 > limit {
-            return Some(format!("segment.bytes = {limit} reached"));
-        }
-        let limit = u64::from(self.config.segment_index_bytes);
-        if active.indexes_full(limit) {
-            return Some(format!("segment.index.bytes = {limit} reached"));
-        }
-        if active.aborted.is_full() {
-            let most = ABORTED_IN_SEGMENT;
-            return Some(format!("{most} transactions were aborted in the segment"));
-        }
-        if header.next_offset() - facts.base > i64::from(i32::MAX) {
-            return Some("a segment cannot span more offsets".to_owned());
-        }
-        let span_ms = match (facts.first_timestamp_ms, active.grows_since) {
-            // Without a timestamp to count from, the broker's clock counts.
-            (..0, since) => since.map_or(0, |since| now.as_ms().saturating_sub(since.as_ms())),
-            (first_ms, _) => header.max_timestamp_ms.saturating_sub(first_ms),
-        };
-        let segment_ms = self.config.segment_ms;
-        (span_ms > segment_ms).then(|| format!("segment.ms = {segment_ms} reached"))
+        AbortedLoader { log: self, disk }.hold_aborted(last)
     }
 
     /// Seals the active segment and begins a new one at the log end.
@@ -368,15 +290,99 @@ impl Log {
         self.ready_active(disk)?;
         let dir = self.dir.clone();
         self.write_producers(disk)?;
-        self.active_mut().write_indexes(disk, &dir, true)?;
-        let sealed = self.active().facts;
+        self.segments.active_mut().write_indexes(disk, &dir, true)?;
+        let sealed = self.segments.active().facts;
         if sealed.end > self.sync.recovery_point {
-            note_unsynced(&mut self.sync.paths, &dir, sealed.base);
+            self.sync.note_written(&dir, file(&dir, sealed.base, LOG));
         }
         self.segments.push(Segment::new(base));
         self.notes.push(Note::Rolled { base, cause });
-        self.drop_old_snapshots(disk);
+        drop_old_snapshots(disk, &self.dir, &self.segments, &mut self.sync);
         Ok(())
+    }
+}
+
+impl LogConfig {
+    fn stamp(&self, timestamp_ms: i64) -> i64 {
+        match self.timestamp_type {
+            TimestampType::LogAppendTime => timestamp_ms,
+            TimestampType::CreateTime => -1,
+        }
+    }
+
+    /// The header of exactly one batch of acceptable size.
+    fn inspect(&self, batch: &[u8]) -> Result<BatchHeader, AppendError> {
+        let header = BatchHeader::parse(batch)?;
+        if header.total_bytes() != batch.len() {
+            return Err(AppendError::Malformed(BatchError::Cut {
+                have: batch.len(),
+                need: header.total_bytes(),
+            }));
+        }
+        check_counts(&header, 1)?;
+        let limit = self.max_message_bytes as usize;
+        if batch.len() > limit {
+            Err(AppendError::TooLarge {
+                bytes: batch.len(),
+                limit,
+            })
+        } else {
+            Ok(header)
+        }
+    }
+}
+
+impl Segment {
+    /// Why a batch must begin a new segment, if it must.
+    fn roll_cause(
+        &self,
+        config: &LogConfig,
+        now: Time,
+        header: &BatchHeader,
+        bytes: usize,
+    ) -> Option<String> {
+        let facts = &self.facts;
+        if self.closed {
+            return Some("the file ends in damage".to_owned());
+        }
+        if facts.bytes == 0 {
+            return None;
+        }
+        let limit = u64::from(config.segment_bytes);
+        if facts.bytes + bytes as u64 > limit {
+            return Some(format!("segment.bytes = {limit} reached"));
+        }
+        let limit = u64::from(config.segment_index_bytes);
+        if self.indexes_full(limit) {
+            return Some(format!("segment.index.bytes = {limit} reached"));
+        }
+        if self.aborted.is_full() {
+            let most = ABORTED_IN_SEGMENT;
+            return Some(format!("{most} transactions were aborted in the segment"));
+        }
+        if header.next_offset() - facts.base > i64::from(i32::MAX) {
+            return Some("a segment cannot span more offsets".to_owned());
+        }
+        let span_ms = match (facts.first_timestamp_ms, self.grows_since) {
+            // Without a timestamp to count from, the broker's clock counts.
+            (..0, since) => since.map_or(0, |since| now.as_ms().saturating_sub(since.as_ms())),
+            (first_ms, _) => header.max_timestamp_ms.saturating_sub(first_ms),
+        };
+        let segment_ms = config.segment_ms;
+        (span_ms > segment_ms).then(|| format!("segment.ms = {segment_ms} reached"))
+    }
+}
+
+impl Tail {
+    /// Keeps a follower's batch in memory if it is short, as a copy: many batches came in one answer. Nobody reads
+    /// of a follower, but it may lead next.
+    fn hold_followed(&mut self, base: Offset, batch: &[u8], limit: usize) {
+        if batch.len() <= COPIED_BYTES {
+            let copy = Bytes::copy_from_slice(batch);
+            self.push(base, copy, limit, false);
+        } else {
+            self.clear()
+        }
     }
 }
 

@@ -58,7 +58,7 @@ impl Log {
         }
         let marker = read
             .gap_marker
-            .batch(read.from..end, self.epoch_before(end));
+            .batch(read.from..end, self.epochs.epoch_before(end));
         let fits = at_least_one || marker.len() <= max_bytes;
         Ok(ConsumerBatches {
             pieces: Vec::from_iter(fits.then(|| marker.into())),

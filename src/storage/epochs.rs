@@ -68,6 +68,11 @@ impl Epochs {
         &self.starts
     }
 
+    /// The epoch of the last batch before `offset`, by the epoch cache.
+    pub(super) fn epoch_before(&self, offset: Offset) -> LeaderEpoch {
+        self.at(offset + -1)
+    }
+
     pub(super) fn put(&self, out: &mut Vec<u8>) {
         let count = u32::try_from(self.starts.len()).expect("epochs are i32");
         out.extend_from_slice(&count.to_be_bytes());

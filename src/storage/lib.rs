@@ -1,8 +1,8 @@
 //! One replica's log on disk, and the files a data directory holds around it.
 //!
 //! In reading order: `disk` (files, memory, failures), `format` (the checksummed envelope of klar's own files),
-//! `offset_index` and `time_index`, `scan` (which bytes of a segment are valid), `segment`, `tail` (the newest batches,
-//! still in memory), `epochs`, `producers`, `transactions` and `aborted` (what a log knows besides records), `log` with
+//! `offset_index` and `time_index`, `scan` (which bytes of a segment are valid), `segment`, `segment_list`, `tail` (the newest batches,
+//! still in memory), `epochs`, `producers`, `snapshots`, `transactions` and `aborted` (what a log knows besides records), `log` with
 //! `append`, `read`, `consumer_read`, `times`, `ages`, `recovery`, `retention` and `sync`, `cleaner` (compaction), then `broker_dir` (lock,
 //! identity, checkpoints) and `dump`. docs/storage.md draws every file.
 //!
@@ -33,7 +33,9 @@ mod retention;
 mod roster;
 mod scan;
 mod segment;
+mod segment_list;
 mod segment_state;
+mod snapshots;
 mod stable;
 mod survey;
 mod sync;

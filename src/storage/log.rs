@@ -24,6 +24,7 @@ use super::offset_index::SegmentFacts;
 use super::producers::Producers;
 use super::scan::Damage;
 use super::segment::{Segment, Surroundings};
+use super::segment_list::SegmentList;
 use super::segment_state::SegmentState;
 use super::sync::SyncState;
 use super::tail::Tail;
@@ -42,7 +43,7 @@ pub struct Log {
     pub(super) config: Arc<LogConfig>,
     pub(super) log_start: Offset,
     /// Never empty; the last one grows.
-    pub(super) segments: Vec<Segment>,
+    pub(super) segments: SegmentList,
     /// Damage that lies in no segment: files that are missing.
     pub(super) gaps: Vec<Damage>,
     pub(super) epochs: Epochs,
@@ -181,7 +182,7 @@ impl Log {
 
     /// Offset the next record gets.
     pub fn log_end(&self) -> Offset {
-        let end = self.active().facts.end;
+        let end = self.segments.active().facts.end;
         self.unfinished_cut.map_or(end, |cut| cut.min(end))
     }
 
@@ -192,7 +193,7 @@ impl Log {
 
     /// Bytes of all segments.
     pub fn bytes(&self) -> u64 {
-        self.segments.iter().map(|s| s.facts.bytes).sum()
+        self.segments.bytes()
     }
 
     /// Largest timestamp in the log, milliseconds; −1 without records.
@@ -292,20 +293,6 @@ impl Log {
     /// Takes what was notable since the last call.
     pub fn take_notes(&mut self) -> Vec<Note> {
         std::mem::take(&mut self.notes)
-    }
-
-    pub(super) fn active(&self) -> &Segment {
-        self.segments.last().expect("a log has a segment")
-    }
-
-    pub(super) fn active_mut(&mut self) -> &mut Segment {
-        self.segments.last_mut().expect("a log has a segment")
-    }
-
-    /// Number of the segment whose range holds `offset`.
-    pub(super) fn segment_of(&self, offset: Offset) -> usize {
-        let after = self.segments.partition_point(|s| s.facts.base <= offset);
-        after.saturating_sub(1)
     }
 
     /// Runs `ask` on one segment with what it needs to know of the log.

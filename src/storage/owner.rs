@@ -45,8 +45,7 @@ impl Log {
         let path = self.dir.join(OWNER_FILE);
         let file = format::seal(format::MAGIC_OWNER, &owner.0);
         replace(disk, &path, &file, Synced::No).map_err(StorageError::io("write", &path))?;
-        self.sync.paths.insert(path);
-        self.sync.paths.insert(self.dir.clone());
+        self.sync.note_written(&self.dir, path);
         self.owner = None;
         Ok(())
     }

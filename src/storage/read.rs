@@ -12,6 +12,7 @@ use super::error::{ReadError, StorageError};
 use super::log::{Log, Note};
 use super::scan::Damage;
 use super::segment::{Segment, Surroundings};
+use super::tail::Tail;
 
 /// Bytes read at once to find a batch.
 const READ_AHEAD_BYTES: usize = 16 * 1024;
@@ -59,8 +60,12 @@ impl Log {
         max_bytes: usize,
         at_least_one: bool,
     ) -> Result<Vec<Bytes>, ReadError> {
-        self.check_in_range(from)?;
-        if from >= below.min(self.log_end()) {
+        let (start, end) = (self.log_start, self.log_end());
+        if !(start..=end).contains(&from) {
+            let offset = from;
+            return Err(ReadError::OutOfRange { offset, start, end });
+        }
+        if from >= below.min(end) {
             return Ok(Vec::new());
         }
         self.check_damage(from)?;
@@ -70,12 +75,12 @@ impl Log {
             max_bytes,
             at_least_one,
         };
-        if let Some(found) = self.read_tail(want) {
+        if let Some(found) = self.tail.read_tail(want, end) {
             return Ok(found);
         }
         // A segment may end before the next one's first offset only where damage was found.
         let holds = |n: &usize| self.segments[*n].facts.end > from;
-        let Some(n) = (self.segment_of(from)..self.segments.len()).find(holds) else {
+        let Some(n) = (self.segments.segment_of(from)..self.segments.len()).find(holds) else {
             return Ok(Vec::new());
         };
         match self.read_segment(disk, n, want)? {
@@ -84,21 +89,8 @@ impl Log {
         }
     }
 
-    fn check_in_range(&self, from: Offset) -> Result<(), ReadError> {
-        let (start, end) = (self.log_start, self.log_end());
-        if (start..=end).contains(&from) {
-            Ok(())
-        } else {
-            Err(ReadError::OutOfRange {
-                offset: from,
-                start,
-                end,
-            })
-        }
-    }
-
     fn check_damage(&self, offset: Offset) -> Result<(), ReadError> {
-        let segment = &self.segments[self.segment_of(offset)];
+        let segment = &self.segments[self.segments.segment_of(offset)];
         let inside = |damage: &&Damage| (damage.from..damage.below).contains(&offset);
         match segment.damages.iter().chain(&self.gaps).find(inside) {
             None => Ok(()),
@@ -108,23 +100,6 @@ impl Log {
                 cause: damage.cause.clone(),
             }),
         }
-    }
-
-    fn read_tail(&self, want: Want) -> Option<Vec<Bytes>> {
-        let held = self.tail.from(want.from)?;
-        let mut found = Vec::new();
-        let mut bytes = 0;
-        let mut held = held.peekable();
-        while let Some((_, batch)) = held.next() {
-            let end = held.peek().map_or(self.log_end(), |(base, _)| *base);
-            let first = found.is_empty() && want.at_least_one;
-            if end > want.below || bytes + batch.len() > want.max_bytes && !first {
-                break;
-            }
-            bytes += batch.len();
-            found.push(batch.clone());
-        }
-        Some(found)
     }
 
     /// Reads from one segment; if its bytes are not sound, finds all damage in it and tries again.
@@ -185,7 +160,7 @@ impl Log {
             return Ok(None);
         }
         self.check_damage(offset)?;
-        let n = self.segment_of(offset);
+        let n = self.segments.segment_of(offset);
         let end = self.log_end();
         let want = Want {
             from: offset,
@@ -277,10 +252,24 @@ impl Log {
         }
         Ok(())
     }
+}
 
-    /// The epoch of the last batch before `offset`, by the epoch cache.
-    pub(super) fn epoch_before(&self, offset: Offset) -> LeaderEpoch {
-        self.epochs.at(offset + -1)
+impl Tail {
+    fn read_tail(&self, want: Want, log_end: Offset) -> Option<Vec<Bytes>> {
+        let held = self.from(want.from)?;
+        let mut found = Vec::new();
+        let mut bytes = 0;
+        let mut held = held.peekable();
+        while let Some((_, batch)) = held.next() {
+            let end = held.peek().map_or(log_end, |(base, _)| *base);
+            let first = found.is_empty() && want.at_least_one;
+            if end > want.below || bytes + batch.len() > want.max_bytes && !first {
+                break;
+            }
+            bytes += batch.len();
+            found.push(batch.clone());
+        }
+        Some(found)
     }
 }
 

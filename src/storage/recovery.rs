@@ -26,6 +26,7 @@ use super::scan::{Damage, ScanRules, Window, scan};
 use super::segment::{
     self, ABORTED, FILES, LOG, OFFSET_INDEX, Segment, TIME_INDEX, file, known_version,
 };
+use super::segment_list::SegmentList;
 use super::sync::SyncState;
 use super::tail::Tail;
 
@@ -46,10 +47,14 @@ impl Log {
             .map_err(StorageError::io("make", dir))?;
         let entries = disk.list(dir).map_err(StorageError::io("list", dir))?;
         let mut log = Log::bare(dir, config, now);
-        log.read_cleaned(disk, &entries)?;
+        log.cleaned.read_cleaned(disk, &log.dir, &entries)?;
+        let mut recovery = LogRecovery {
+            log: &mut log,
+            disk,
+        };
         match opening {
             Opening::Clean(state) if state.fits(&entries) => {
-                log.open_clean(disk, now, &entries, *state)?;
+                recovery.open_clean(now, &entries, *state)?;
                 let recovered = Recovered {
                     clean: true,
                     ..Recovered::default()
@@ -58,22 +63,22 @@ impl Log {
             }
             // Something changed the files since the clean stop: everything was synced then.
             Opening::Clean(state) => {
-                let recovered = log.open_unclean(disk, now, &entries, state.recovery_point)?;
+                let recovered = recovery.open_unclean(now, &entries, state.recovery_point)?;
                 Ok((log, recovered))
             }
             Opening::Unknown => {
-                let (last, whole) = log.whole_end(disk, &entries)?;
-                let recovered = log.open_unclean(disk, now, &entries, whole)?;
+                let (last, whole) = whole_end(recovery.disk, dir, &entries)?;
+                let recovered = recovery.open_unclean(now, &entries, whole)?;
                 // What was found whole in the last segment need not have been synced.
                 log.sync.recovery_point = log.sync.recovery_point.min(last);
                 Ok((log, recovered))
             }
             Opening::Unclean { recovery_point } => {
-                let recovered = log.open_unclean(disk, now, &entries, recovery_point)?;
+                let recovered = recovery.open_unclean(now, &entries, recovery_point)?;
                 Ok((log, recovered))
             }
             Opening::SyncFailed { recovery_point } => {
-                let mut recovered = log.open_unclean(disk, now, &entries, recovery_point)?;
+                let mut recovered = recovery.open_unclean(now, &entries, recovery_point)?;
                 let cut_bytes = log.truncate_to(disk, now, recovery_point)?;
                 recovered.cut_bytes += cut_bytes;
                 if cut_bytes > 0 {
@@ -88,7 +93,7 @@ impl Log {
         Log {
             dir: dir.to_owned(),
             log_start: Offset::ZERO,
-            segments: vec![Segment::new(Offset::ZERO)],
+            segments: SegmentList::starting_at(Offset::ZERO),
             gaps: Vec::new(),
             epochs: Epochs::default(),
             epochs_ahead: false,
@@ -108,28 +113,34 @@ impl Log {
             config,
         }
     }
+}
 
+/// Fills a new log from its directory, and repairs what the previous run left unfinished.
+struct LogRecovery<'a> {
+    log: &'a mut Log,
+    disk: &'a mut dyn Disk,
+}
+
+impl LogRecovery<'_> {
     fn open_clean(
         &mut self,
-        disk: &mut dyn Disk,
         now: Time,
         entries: &[Entry],
         state: LogState,
     ) -> Result<(), StorageError> {
-        self.log_start = state.log_start;
-        self.epochs = state.epochs;
-        self.sync.recovery_point = state.recovery_point;
+        self.log.log_start = state.log_start;
+        self.log.epochs = state.epochs;
+        self.log.sync.recovery_point = state.recovery_point;
         let known = |facts| known_segment(facts, entries);
-        self.segments = state.segments.into_iter().map(known).collect();
+        self.log.segments = state.segments.into_iter().map(known).collect();
         if state.has_producers {
-            self.rebuild_producers(disk, now)?;
+            self.log.rebuild_producers(self.disk, now)?;
         }
         Ok(())
     }
 
     fn open_unclean(
         &mut self,
-        disk: &mut dyn Disk,
         now: Time,
         entries: &[Entry],
         recovery_point: Offset,
@@ -139,18 +150,20 @@ impl Log {
             .iter()
             .filter_map(|entry| Some((offset_of(&entry.name, LOG)?, entry.len)))
             .collect();
-        let epochs = self.read_epochs(disk)?;
-        let log_start = self.read_log_start(disk)?;
-        self.log_start = log_start.unwrap_or_default();
-        refuse_newer(disk, &self.dir, entries)?;
-        settle(disk, &self.dir, entries, &mut files)?;
-        remove_leftovers(disk, &self.dir, entries)?;
-        self.drop_below_start(disk, &mut files)?;
+        let epochs = read_epochs(self.disk, &self.log.dir)?;
+        let log_start = read_log_start(self.disk, &self.log.dir)?;
+        self.log.log_start = log_start.unwrap_or_default();
+        refuse_newer(self.disk, &self.log.dir, entries)?;
+        settle(self.disk, &self.log.dir, entries, &mut files)?;
+        remove_leftovers(self.disk, &self.log.dir, entries)?;
+        self.drop_below_start(&mut files)?;
         // Segments are deleted only after the log start was written down, or tried to be.
-        if log_start.is_none() || log_start == Some(Offset::ZERO) && self.log_start > Offset::ZERO {
+        if log_start.is_none()
+            || log_start == Some(Offset::ZERO) && self.log.log_start > Offset::ZERO
+        {
             recovered.rebuilt += 1;
-            let log_start = self.log_start;
-            self.notes.push(Note::StartLost { log_start });
+            let log_start = self.log.log_start;
+            self.log.notes.push(Note::StartLost { log_start });
         }
 
         let epochs_known = epochs.is_some();
@@ -158,25 +171,27 @@ impl Log {
             recovered.rebuilt += 1;
         }
         let mut opener = Opener {
-            log: self,
+            log: self.log,
             entries,
             epochs: epochs.as_ref(),
             recovery_point,
             recovered: &mut recovered,
         };
-        opener.open_segments(disk, &files)?;
+        opener.open_segments(self.disk, &files)?;
         // What was before the log start is not what the checkpoint tells of: a log that was to go on, empty,
         // from somewhere else (`Log::restart_at`) was on its way there.
-        let begins_anew = files.is_empty() || self.log_end() < self.log_start;
-        self.settle_end(disk, recovery_point, &mut recovered)?;
-        self.settle_epochs(disk, epochs, begins_anew);
-        recovered.rebuilt += self.rebuild_producers(disk, now)?;
-        let end = self.log_end();
-        self.cut_cleaned(disk, end)?;
-        self.sync.recovery_point = recovery_point.min(end);
-        recovered.damages = self.damages();
+        let begins_anew = files.is_empty() || self.log.log_end() < self.log.log_start;
+        self.settle_end(recovery_point, &mut recovered)?;
+        self.settle_epochs(epochs, begins_anew);
+        recovered.rebuilt += self.log.rebuild_producers(self.disk, now)?;
+        let end = self.log.log_end();
+        self.log
+            .cleaned
+            .cut_cleaned(self.disk, &self.log.dir, &mut self.log.sync, end)?;
+        self.log.sync.recovery_point = recovery_point.min(end);
+        recovered.damages = self.log.damages();
         for damage in &recovered.damages {
-            self.notes.push(Note::Damaged {
+            self.log.notes.push(Note::Damaged {
                 from: damage.from,
                 below: damage.below,
                 cause: damage.cause.clone(),
@@ -185,70 +200,14 @@ impl Log {
         Ok(recovered)
     }
 
-    /// Base of the last segment, and the end of the last whole batch in it: before that may be damage,
-    /// behind it is nothing but a torn tail.
-    fn whole_end(
-        &self,
-        disk: &mut dyn Disk,
-        entries: &[Entry],
-    ) -> Result<(Offset, Offset), StorageError> {
-        let files = entries
-            .iter()
-            .filter_map(|entry| Some((offset_of(&entry.name, LOG)?, entry.len)));
-        let Some((base, len)) = files.max() else {
-            return Ok((Offset::ZERO, Offset::ZERO));
-        };
-        let epochs = self.read_epochs(disk)?;
-        let rules = ScanRules {
-            base,
-            // No segment goes further, so nothing in it is taken for a tail to cut.
-            recovery_point: base + i64::from(i32::MAX),
-            next_base: None,
-            epochs: epochs.as_ref(),
-            epoch_before: LeaderEpoch::NONE,
-            unpack_bytes: 0,
-        };
-        let path = file(&self.dir, base, LOG);
-        let mut whole = base;
-        let mut window = Window::new(disk, &path, len);
-        scan(&mut window, &rules, |_, header, _| {
-            whole = header.next_offset()
-        })
-        .map_err(StorageError::io("read", &path))?;
-        Ok((base, whole))
-    }
-
-    fn read_epochs(&self, disk: &mut dyn Disk) -> Result<Option<Epochs>, StorageError> {
-        let path = self.dir.join(EPOCHS_FILE);
-        let bytes = read_file(disk, &path)?;
-        known_version(bytes.map(|bytes| Epochs::from_file(&bytes)), &path)
-    }
-
-    /// The log start on disk; 0 if it was never moved, `None` if it is damaged.
-    fn read_log_start(&self, disk: &mut dyn Disk) -> Result<Option<Offset>, StorageError> {
-        let path = self.dir.join(LOG_START_FILE);
-        let bytes = read_file(disk, &path)?;
-        let Some(bytes) = bytes else {
-            return Ok(Some(Offset::ZERO));
-        };
-        let opened = format::open(format::MAGIC_LOG_START, &bytes)
-            .and_then(|body| Fields::new(body).i64())
-            .map(Offset);
-        known_version(Some(opened), &path)
-    }
-
     /// Deletes segments that end at or below the log start: a deletion was interrupted.
-    fn drop_below_start(
-        &mut self,
-        disk: &mut dyn Disk,
-        files: &mut Vec<(Offset, u64)>,
-    ) -> Result<(), StorageError> {
-        while files.len() > 1 && files[1].0 <= self.log_start {
+    fn drop_below_start(&mut self, files: &mut Vec<(Offset, u64)>) -> Result<(), StorageError> {
+        while files.len() > 1 && files[1].0 <= self.log.log_start {
             let (base, _) = files.remove(0);
-            remove_segment(disk, &self.dir, base)?;
+            remove_segment(self.disk, &self.log.dir, base)?;
         }
         if let Some((base, _)) = files.first() {
-            self.log_start = self.log_start.max(*base);
+            self.log.log_start = self.log.log_start.max(*base);
         }
         Ok(())
     }
@@ -256,58 +215,110 @@ impl Log {
     /// Makes sure the log ends at or behind everything that was promised, in a file that can grow.
     fn settle_end(
         &mut self,
-        disk: &mut dyn Disk,
         recovery_point: Offset,
         recovered: &mut Recovered,
     ) -> Result<(), StorageError> {
-        let end = self.log_end();
-        if end < self.log_start {
+        let end = self.log.log_end();
+        if end < self.log.log_start {
             // Unsynced records were lost that had been deleted already.
-            for segment in &self.segments {
+            for segment in self.log.segments.iter() {
                 recovered.cut_bytes += segment.facts.bytes;
-                remove_segment(disk, &self.dir, segment.facts.base)?;
+                remove_segment(self.disk, &self.log.dir, segment.facts.base)?;
             }
-            self.segments = vec![Segment::new(self.log_start)];
+            self.log.segments = SegmentList::starting_at(self.log.log_start);
             return Ok(());
         }
         if end < recovery_point {
-            self.gaps.push(Damage {
+            self.log.gaps.push(Damage {
                 from: end,
                 below: recovery_point,
                 position: 0,
                 until: 0,
                 cause: "the file is missing".to_owned(),
             });
-            self.segments.push(Segment::new(recovery_point));
-        } else if self.active().closed {
-            self.segments.push(Segment::new(end));
+            self.log.segments.push(Segment::new(recovery_point));
+        } else if self.log.segments.active().closed {
+            self.log.segments.push(Segment::new(end));
         }
         Ok(())
     }
 
     /// The epochs of the log: those of the checkpoint, and those of batches behind it.
-    fn settle_epochs(&mut self, disk: &mut dyn Disk, known: Option<Epochs>, begins_anew: bool) {
+    fn settle_epochs(&mut self, known: Option<Epochs>, begins_anew: bool) {
         let end = if begins_anew {
             Offset::ZERO
         } else {
-            self.log_end()
+            self.log.log_end()
         };
         let mut epochs = known.clone().unwrap_or_default();
-        self.epochs_ahead = epochs.truncate(end);
-        self.epochs.truncate(end);
-        for (epoch, offset) in self.epochs.starts() {
+        self.log.epochs_ahead = epochs.truncate(end);
+        self.log.epochs.truncate(end);
+        for (epoch, offset) in self.log.epochs.starts() {
             epochs.assign(*epoch, *offset);
         }
-        epochs.advance(self.log_start);
-        self.epochs = epochs;
-        let changed = known.as_ref() != Some(&self.epochs) && !self.epochs.starts().is_empty();
-        if changed || self.epochs_ahead {
+        epochs.advance(self.log.log_start);
+        self.log.epochs = epochs;
+        let changed =
+            known.as_ref() != Some(&self.log.epochs) && !self.log.epochs.starts().is_empty();
+        if changed || self.log.epochs_ahead {
             // On a full disk they stay in memory, and are found in the batches again at the next start; the first
             // batch waits for those that must go.
-            let written = self.write_epochs(disk);
-            self.note_outcome(&written);
+            let written = self.log.write_epochs(self.disk);
+            self.log.note_outcome(&written);
         }
     }
+}
+
+fn read_epochs(disk: &mut dyn Disk, dir: &Path) -> Result<Option<Epochs>, StorageError> {
+    let path = dir.join(EPOCHS_FILE);
+    let bytes = read_file(disk, &path)?;
+    known_version(bytes.map(|bytes| Epochs::from_file(&bytes)), &path)
+}
+
+/// The log start on disk; 0 if it was never moved, `None` if it is damaged.
+fn read_log_start(disk: &mut dyn Disk, dir: &Path) -> Result<Option<Offset>, StorageError> {
+    let path = dir.join(LOG_START_FILE);
+    let bytes = read_file(disk, &path)?;
+    let Some(bytes) = bytes else {
+        return Ok(Some(Offset::ZERO));
+    };
+    let opened = format::open(format::MAGIC_LOG_START, &bytes)
+        .and_then(|body| Fields::new(body).i64())
+        .map(Offset);
+    known_version(Some(opened), &path)
+}
+
+/// Base of the last segment, and the end of the last whole batch in it: before that may be damage,
+/// behind it is nothing but a torn tail.
+fn whole_end(
+    disk: &mut dyn Disk,
+    dir: &Path,
+    entries: &[Entry],
+) -> Result<(Offset, Offset), StorageError> {
+    let files = entries
+        .iter()
+        .filter_map(|entry| Some((offset_of(&entry.name, LOG)?, entry.len)));
+    let Some((base, len)) = files.max() else {
+        return Ok((Offset::ZERO, Offset::ZERO));
+    };
+    let epochs = read_epochs(disk, dir)?;
+    let rules = ScanRules {
+        base,
+        // No segment goes further, so nothing in it is taken for a tail to cut.
+        recovery_point: base + i64::from(i32::MAX),
+        next_base: None,
+        epochs: epochs.as_ref(),
+        epoch_before: LeaderEpoch::NONE,
+        unpack_bytes: 0,
+    };
+    let path = file(dir, base, LOG);
+    let mut whole = base;
+    let mut window = Window::new(disk, &path, len);
+    scan(&mut window, &rules, |_, header, _| {
+        whole = header.next_offset()
+    })
+    .map_err(StorageError::io("read", &path))?;
+    Ok((base, whole))
 }
 
 impl LogState {
@@ -340,7 +351,7 @@ impl Opener<'_> {
         files: &[(Offset, u64)],
     ) -> Result<(), StorageError> {
         let Some((first, _)) = files.first() else {
-            self.log.segments = vec![Segment::new(self.log.log_start)];
+            self.log.segments = SegmentList::starting_at(self.log.log_start);
             return Ok(());
         };
         self.log.segments.clear();
@@ -455,7 +466,7 @@ impl Opener<'_> {
             self.recovered.rebuilt += 1;
         }
         if segment.facts.end > self.recovery_point {
-            super::sync::note_unsynced(&mut self.log.sync.paths, &self.log.dir, base);
+            self.log.sync.note_written(&self.log.dir, path);
         }
         Ok(segment)
     }

@@ -10,12 +10,14 @@ use klar_base::ids::{Offset, Time};
 use klar_base::plants::{Plant, planted};
 
 use super::ages::LEARN_BYTES;
-use super::beside::read_file;
+use super::config::LogConfig;
 use super::disk::{Disk, Synced, UNFINISHED, replace_by_prefix};
 use super::error::{ReadError, StorageError};
 use super::log::{Log, Note, SNAPSHOT, write_log_start};
 use super::producers::Producers;
 use super::segment::{self, Segment, file};
+use super::segment_list::SegmentList;
+use super::snapshots::{drop_old_snapshots, producers_at, snapshots};
 
 /// Name ending of a directory that is being deleted.
 pub const DELETED: &str = ".deleted";
@@ -68,106 +70,20 @@ impl Log {
             return Ok(0);
         }
         // Another try, if the disk refused before: deleting insists on it.
-        let _ = self.finish_merge(disk);
+        let _ = self.cleaned.finish_merge(disk, &self.dir);
         if self.config.retention_ms >= 0 {
-            self.learn_ages(disk, now, self.oldest_kept(now), learn_bytes)?;
+            self.learn_ages(disk, now, self.config.oldest_kept(now), learn_bytes)?;
         }
-        let Some((count, cause)) = self.deletable(now, high_watermark) else {
-            self.save_indexes(disk);
+        let deletable = self
+            .segments
+            .deletable(&self.config, self.log_start, now, high_watermark);
+        let Some((count, cause)) = deletable else {
+            self.segments.save_indexes(disk, &self.dir);
             return Ok(0);
         };
-        self.attempt(disk, |log, disk| log.delete_first(disk, count, cause))
-    }
-
-    /// Records from before this moment, milliseconds, have expired.
-    fn oldest_kept(&self, now: Time) -> i64 {
-        now.as_ms().saturating_sub(self.config.retention_ms.max(0))
-    }
-
-    /// How many of the oldest segments may go, and why.
-    fn deletable(&self, now: Time, high_watermark: Offset) -> Option<(usize, String)> {
-        let mut size = self.bytes();
-        let oldest_kept = self.oldest_kept(now);
-        let (by_age, by_size) = (self.config.retention_ms >= 0, self.config.retention_bytes);
-        let mut cause = None;
-        let mut count = 0;
-        for segment in &self.segments {
-            let facts = &segment.facts;
-            if facts.end > high_watermark || facts.bytes == 0 {
-                break;
-            }
-            let last = count + 1 == self.segments.len();
-            size -= facts.bytes;
-            let because = if facts.end <= self.log_start && !last {
-                "below the log start".to_owned()
-            } else if by_age && segment.is_before(oldest_kept) {
-                format!("retention.ms = {} passed", self.config.retention_ms)
-            } else if by_size >= 0 && size >= by_size as u64 {
-                format!("retention.bytes = {by_size} reached")
-            } else {
-                break;
-            };
-            cause.get_or_insert(because);
-            count += 1;
-        }
-        cause.map(|cause| (count, cause))
-    }
-
-    fn delete_first(
-        &mut self,
-        disk: &mut dyn Disk,
-        count: usize,
-        cause: String,
-    ) -> Result<u64, StorageError> {
-        let mut owed = false;
-        self.finish_merge(disk)?;
-        if count == self.segments.len() {
-            // Sequences outlive their records (P2); on a full disk there is room for them afterwards.
-            owed = self.write_producers(disk).is_err();
-            self.begin_empty(disk, cause.clone())?;
-        }
-        let start = self.segments[count].facts.base.max(self.log_start);
-        let moves = start > self.log_start;
-        let noted = !moves || self.put_log_start(disk, start).is_ok();
-        self.raise_log_start(start);
-        let mut bytes = 0;
-        for _ in 0..count {
-            let base = self.segments[0].facts.base;
-            remove_segment(disk, &self.dir, base)?;
-            let gone = self.segments.remove(0);
-            bytes += gone.facts.bytes;
-            self.sync.paths.remove(&gone.path(&self.dir));
-        }
-        self.sync.paths.insert(self.dir.clone());
-        // What still does not fit is known from the first file's name, or comes with the next snapshot.
-        if !noted {
-            let _ = self.put_log_start(disk, start);
-        }
-        if owed {
-            let _ = self.write_producers(disk);
-        }
-        self.notes.push(Note::Deleted {
-            log_start: start,
-            bytes,
-            cause,
-        });
-        Ok(bytes)
-    }
-
-    /// Puts an empty segment behind the last one, which is about to go: the file's name keeps the log end, and
-    /// that takes no room.
-    fn begin_empty(&mut self, disk: &mut dyn Disk, cause: String) -> Result<(), StorageError> {
-        let base = self.log_end();
-        let segment = Segment::new(base);
-        let path = segment.path(&self.dir);
-        disk.write_at(&path, 0, &[])
-            .map_err(StorageError::io("make", &path))?;
-        // Torn bytes behind the last batch go with their segment.
-        self.torn = false;
-        self.sync.paths.insert(self.dir.clone());
-        self.segments.push(segment);
-        self.notes.push(Note::Rolled { base, cause });
-        Ok(())
+        self.attempt(disk, |log, disk| {
+            SegmentDeletion { log, disk }.delete_first(count, cause)
+        })
     }
 
     /// Moves the log start up, as DeleteRecords does, and writes it down before it counts; it is safe with the
@@ -186,17 +102,18 @@ impl Log {
             // Sequences outlive their records (P2), and what rebuilds them begins at the log start. On a full disk
             // they are lost by a crash before the next roll.
             let _ = self.write_producers(disk);
-            self.drop_old_snapshots(disk);
+            drop_old_snapshots(disk, &self.dir, &self.segments, &mut self.sync);
         }
-        if let Err(error) = self.put_log_start(disk, start) {
+        if let Err(error) = self.sync.put_log_start(disk, &self.dir, start) {
             // On a full disk the segments wholly below make the room.
             let sealed = &self.segments[..self.segments.len() - 1];
             let below = sealed.iter().take_while(|s| s.facts.end <= start).count();
             if below == 0 {
                 return Err(error);
             }
-            self.delete_first(disk, below, "below the log start".to_owned())?;
-            self.put_log_start(disk, start)?;
+            SegmentDeletion { log: self, disk }
+                .delete_first(below, "below the log start".to_owned())?;
+            self.sync.put_log_start(disk, &self.dir, start)?;
         }
         self.raise_log_start(start);
         Ok(())
@@ -207,26 +124,6 @@ impl Log {
         self.cleaned.interrupt();
         self.epochs.advance(start);
         self.gaps.retain(|gap| gap.below > start);
-    }
-
-    /// Writes the log start down; it is synced with the log's next sync.
-    fn put_log_start(&mut self, disk: &mut dyn Disk, start: Offset) -> Result<(), StorageError> {
-        let path = write_log_start(disk, &self.dir, start, Synced::No)?;
-        self.sync.paths.insert(path);
-        self.sync.paths.insert(self.dir.clone());
-        Ok(())
-    }
-
-    /// Writes the indexes of sealed segments that are in memory only: they were rebuilt, or could not be
-    /// written when they were.
-    fn save_indexes(&mut self, disk: &mut dyn Disk) {
-        let sealed = self.segments.len() - 1;
-        for segment in &mut self.segments[..sealed] {
-            // One that fails is tried again next time: until then it serves from memory.
-            if segment.owes_indexes() && segment.write_indexes(disk, &self.dir, true).is_err() {
-                return;
-            }
-        }
     }
 
     /// Cuts the log so that it ends at `end`, or where the batch or damage that holds `end` begins: what
@@ -242,13 +139,14 @@ impl Log {
             self.finish_cut(disk, now)?;
             return Ok(0);
         }
-        self.check_writable()?;
+        self.sync.check_writable(&self.dir)?;
         self.attempt(disk, |log, disk| {
             if log.unfinished_cut.is_none() {
                 log.roll_back_torn(disk)?;
             }
-            let end = log.boundary_before(disk, end)?;
-            log.cut(disk, now, end)
+            let mut truncation = LogTruncation { log, disk };
+            let end = truncation.boundary_before(end)?;
+            truncation.cut(now, end)
         })
     }
 
@@ -261,8 +159,10 @@ impl Log {
         let Some(end) = self.unfinished_cut else {
             return Ok(());
         };
-        self.check_writable()?;
-        self.attempt(disk, |log, disk| log.cut(disk, now, end).map(drop))
+        self.sync.check_writable(&self.dir)?;
+        self.attempt(disk, |log, disk| {
+            LogTruncation { log, disk }.cut(now, end).map(drop)
+        })
     }
 
     /// The end of the segments that lie wholly below an offset: whatever cutting there leaves, it leaves these.
@@ -274,107 +174,22 @@ impl Log {
             .unwrap_or_default()
     }
 
-    fn cut(&mut self, disk: &mut dyn Disk, now: Time, end: Offset) -> Result<u64, StorageError> {
-        let before = self.bytes();
-        self.finish_merge(disk)?;
-        self.cut_cleaned(disk, end)?;
-        self.unfinished_cut = Some(end);
-        // At once, as the end is told at once: a follower that asked behind a record that is going would be told to
-        // cut where its log already ends, for ever.
-        self.epochs_ahead |= self.epochs.truncate(end);
-        // Also where an earlier try got no further than this.
-        let empties = self.log_start >= end;
-        self.log_start = self.log_start.min(end);
-        self.tail.clear();
-        self.aborted_read.clear();
-        self.sync.generation += 1;
-        self.sync.recovery_point = self.sync.recovery_point.min(end);
-        while self.segments.len() > 1 && self.active().facts.base >= end {
-            remove_segment(disk, &self.dir, self.active().facts.base)?;
-            self.segments.pop();
-        }
-        if self.active().facts.end > end {
-            self.shorten_active(disk, end)?;
-        }
-        self.write_epochs(disk)?;
-        self.gaps.retain(|gap| gap.from < end);
-        if empties {
-            write_log_start(disk, &self.dir, end, Synced::Yes)?;
-        }
-        self.rebuild_producers(disk, now)?;
-        self.unfinished_cut = None;
-        Ok(before.saturating_sub(self.bytes()))
-    }
-
-    /// Shortens the last segment. If readers may hold what goes, its file is replaced, so that maps of it
-    /// stay whole.
-    fn shorten_active(&mut self, disk: &mut dyn Disk, end: Offset) -> Result<(), StorageError> {
-        let base = self.active().facts.base;
-        let path = self.active().path(&self.dir);
-        if end <= base {
-            remove_segment(disk, &self.dir, base)?;
-            *self.active_mut() = Segment::new(end);
-            return Ok(());
-        }
-        let last = self.segments.len() - 1;
-        let keep = self.with_segment(last, |segment, around| {
-            segment.byte_end_of(disk, around, end)
-        })?;
-        // Other batches of the same length may come in place of those that go.
-        remove_indexes(disk, &self.dir, base)?;
-        self.sync.paths.insert(self.dir.clone());
-        let cut = if self.active().lent_beyond(keep) {
-            replace_by_prefix(disk, &path, keep)
-        } else {
-            let cut = disk.truncate(&path, keep);
-            cut.and_then(|()| disk.sync(&path))
-        };
-        cut.map_err(StorageError::io("shorten", &path))?;
-        let rules = super::scan::ScanRules {
-            base,
-            recovery_point: end,
-            next_base: Some(end),
-            epochs: Some(&self.epochs),
-            epoch_before: self.epoch_before(base),
-            unpack_bytes: self.active().unpack_bytes(),
-        };
-        let every = self.config.index_interval_bytes;
-        let (mut segment, _) = Segment::scanned(disk, &path, keep, &rules, every)?;
-        segment.keep_lent(self.active(), keep);
-        *self.active_mut() = segment;
-        Ok(())
-    }
-
-    /// `end`, or where the batch or damage that holds it begins.
-    fn boundary_before(
-        &mut self,
-        disk: &mut dyn Disk,
-        end: Offset,
-    ) -> Result<Offset, StorageError> {
-        match self.batch_at(disk, end) {
-            Ok(Some(place)) => Ok(place.header.base_offset),
-            Ok(None) => Ok(end),
-            Err(ReadError::Corrupt { from, .. }) => Ok(from),
-            Err(ReadError::OutOfRange { .. }) => Ok(end),
-            Err(ReadError::Storage(error)) => Err(error),
-        }
-    }
-
     /// Empties the log and lets it go on at `start`: what a follower does when its leader's log begins
     /// later than its own ends. For `replica`, which is being built.
     pub fn restart_at(&mut self, disk: &mut dyn Disk, start: Offset) -> Result<(), StorageError> {
-        self.check_writable()?;
+        self.sync.check_writable(&self.dir)?;
         self.attempt(disk, |log, disk| {
-            log.finish_merge(disk)?;
+            log.cleaned.finish_merge(disk, &log.dir)?;
             write_log_start(disk, &log.dir, start, Synced::Yes)?;
-            log.cut_cleaned(disk, start)?;
+            log.cleaned
+                .cut_cleaned(disk, &log.dir, &mut log.sync, start)?;
             log.tail.clear();
             log.aborted_read.clear();
             log.sync.generation += 1;
-            for segment in &log.segments {
+            for segment in log.segments.iter() {
                 remove_segment(disk, &log.dir, segment.facts.base)?;
             }
-            log.segments = vec![Segment::new(start)];
+            log.segments = SegmentList::starting_at(start);
             log.gaps.clear();
             log.log_start = start;
             log.sync.recovery_point = start;
@@ -395,7 +210,10 @@ impl Log {
     ) -> Result<u32, StorageError> {
         let end = self.log_end();
         let mut newest = end;
-        for at in self.snapshots(disk)?.into_iter().filter(|at| *at > end) {
+        for at in snapshots(disk, &self.dir)?
+            .into_iter()
+            .filter(|at| *at > end)
+        {
             if planted(Plant::TakesFutureSnapshot) {
                 newest = at;
                 continue;
@@ -404,8 +222,8 @@ impl Log {
             disk.remove(&path)
                 .map_err(StorageError::io("remove", &path))?;
         }
-        let known = self.producers_at(disk, newest)?;
-        let start = self.first_unknown(&known);
+        let known = producers_at(disk, &self.dir, &self.segments, newest)?;
+        let start = known.first_unknown(&self.segments);
         let mut producers = known.producers;
         let mut aborted = Vec::new();
         self.walk(disk, start, end, |batch| {
@@ -414,7 +232,7 @@ impl Log {
         if planted(Plant::ForgetsOpenTransactions) {
             producers.forget_transactions();
         }
-        self.place_aborted(start, &aborted);
+        self.segments.place_aborted(start, &aborted);
         self.snapshot_at = known.at;
         self.producers = if planted(Plant::ForgetsProducers) {
             Producers::default()
@@ -423,57 +241,212 @@ impl Log {
         };
         Ok(known.damaged)
     }
+}
 
-    /// What the newest sound snapshot not behind `offset` knows of producers.
-    pub(super) fn producers_at(
-        &self,
-        disk: &mut dyn Disk,
-        offset: Offset,
-    ) -> Result<KnownProducers, StorageError> {
-        let mut known = KnownProducers::default();
-        let snapshots = self.snapshots(disk)?;
-        for at in snapshots.into_iter().rev().filter(|at| *at <= offset) {
-            let path = file(&self.dir, at, SNAPSHOT);
-            let bytes = read_file(disk, &path)?;
-            let found = bytes.map(|bytes| Producers::from_file(&bytes));
-            if let Some(producers) = segment::known_version(found, &path)? {
-                known.producers = producers;
-                known.at = Some(at);
-                if at < self.segments[0].facts.base {
-                    // Their markers may have been deleted since.
-                    known.producers.forget_transactions();
-                }
-                break;
-            }
-            known.damaged += 1;
-        }
-        Ok(known)
-    }
-
-    /// The first batch in the files that a snapshot does not know of.
-    pub(super) fn first_unknown(&self, known: &KnownProducers) -> Offset {
-        let first = self.segments[0].facts.base;
-        known.at.map_or(first, |at| at.max(first))
-    }
-
-    /// Offsets at which there are producer snapshots, in order.
-    pub(super) fn snapshots(&self, disk: &mut dyn Disk) -> Result<Vec<Offset>, StorageError> {
-        let entries = disk
-            .list(&self.dir)
-            .map_err(StorageError::io("list", &self.dir))?;
-        let offsets = entries.iter().filter_map(|e| offset_of(&e.name, SNAPSHOT));
-        Ok(offsets.collect())
+impl LogConfig {
+    /// Records from before this moment, milliseconds, have expired.
+    fn oldest_kept(&self, now: Time) -> i64 {
+        now.as_ms().saturating_sub(self.retention_ms.max(0))
     }
 }
 
-/// What a log's snapshots say of its producers.
-#[derive(Debug, Default)]
-pub(super) struct KnownProducers {
-    pub producers: Producers,
-    /// Where the snapshot was taken; `None` without a sound one.
-    pub at: Option<Offset>,
-    /// Newer ones that are damaged.
-    pub damaged: u32,
+impl SegmentList {
+    /// How many of the oldest segments may go, and why.
+    fn deletable(
+        &self,
+        config: &LogConfig,
+        log_start: Offset,
+        now: Time,
+        high_watermark: Offset,
+    ) -> Option<(usize, String)> {
+        let mut size = self.bytes();
+        let oldest_kept = config.oldest_kept(now);
+        let (by_age, by_size) = (config.retention_ms >= 0, config.retention_bytes);
+        let mut cause = None;
+        let mut count = 0;
+        for segment in self.iter() {
+            let facts = &segment.facts;
+            if facts.end > high_watermark || facts.bytes == 0 {
+                break;
+            }
+            let last = count + 1 == self.len();
+            size -= facts.bytes;
+            let because = if facts.end <= log_start && !last {
+                "below the log start".to_owned()
+            } else if by_age && segment.is_before(oldest_kept) {
+                format!("retention.ms = {} passed", config.retention_ms)
+            } else if by_size >= 0 && size >= by_size as u64 {
+                format!("retention.bytes = {by_size} reached")
+            } else {
+                break;
+            };
+            cause.get_or_insert(because);
+            count += 1;
+        }
+        cause.map(|cause| (count, cause))
+    }
+}
+
+/// Deletes the oldest segments of a log and moves its start past them.
+struct SegmentDeletion<'a> {
+    log: &'a mut Log,
+    disk: &'a mut dyn Disk,
+}
+
+impl SegmentDeletion<'_> {
+    fn delete_first(&mut self, count: usize, cause: String) -> Result<u64, StorageError> {
+        let mut owed = false;
+        self.log.cleaned.finish_merge(self.disk, &self.log.dir)?;
+        if count == self.log.segments.len() {
+            // Sequences outlive their records (P2); on a full disk there is room for them afterwards.
+            owed = self.log.write_producers(self.disk).is_err();
+            self.begin_empty(cause.clone())?;
+        }
+        let start = self.log.segments[count].facts.base.max(self.log.log_start);
+        let moves = start > self.log.log_start;
+        let noted = !moves
+            || self
+                .log
+                .sync
+                .put_log_start(self.disk, &self.log.dir, start)
+                .is_ok();
+        self.log.raise_log_start(start);
+        let mut bytes = 0;
+        for _ in 0..count {
+            let base = self.log.segments[0].facts.base;
+            remove_segment(self.disk, &self.log.dir, base)?;
+            let gone = self.log.segments.remove(0);
+            bytes += gone.facts.bytes;
+            self.log.sync.paths.remove(&gone.path(&self.log.dir));
+        }
+        self.log.sync.paths.insert(self.log.dir.clone());
+        // What still does not fit is known from the first file's name, or comes with the next snapshot.
+        if !noted {
+            let _ = self.log.sync.put_log_start(self.disk, &self.log.dir, start);
+        }
+        if owed {
+            let _ = self.log.write_producers(self.disk);
+        }
+        self.log.notes.push(Note::Deleted {
+            log_start: start,
+            bytes,
+            cause,
+        });
+        Ok(bytes)
+    }
+
+    /// Puts an empty segment behind the last one, which is about to go: the file's name keeps the log end, and
+    /// that takes no room.
+    fn begin_empty(&mut self, cause: String) -> Result<(), StorageError> {
+        let base = self.log.log_end();
+        let segment = Segment::new(base);
+        let path = segment.path(&self.log.dir);
+        self.disk
+            .write_at(&path, 0, &[])
+            .map_err(StorageError::io("make", &path))?;
+        // Torn bytes behind the last batch go with their segment.
+        self.log.torn = false;
+        self.log.sync.paths.insert(self.log.dir.clone());
+        self.log.segments.push(segment);
+        self.log.notes.push(Note::Rolled { base, cause });
+        Ok(())
+    }
+}
+
+/// Cuts the end off a log, and off everything that was derived from its batches.
+struct LogTruncation<'a> {
+    log: &'a mut Log,
+    disk: &'a mut dyn Disk,
+}
+
+impl LogTruncation<'_> {
+    fn cut(&mut self, now: Time, end: Offset) -> Result<u64, StorageError> {
+        let before = self.log.bytes();
+        self.log.cleaned.finish_merge(self.disk, &self.log.dir)?;
+        self.log
+            .cleaned
+            .cut_cleaned(self.disk, &self.log.dir, &mut self.log.sync, end)?;
+        self.log.unfinished_cut = Some(end);
+        // At once, as the end is told at once: a follower that asked behind a record that is going would be told to
+        // cut where its log already ends, for ever.
+        self.log.epochs_ahead |= self.log.epochs.truncate(end);
+        // Also where an earlier try got no further than this.
+        let empties = self.log.log_start >= end;
+        self.log.log_start = self.log.log_start.min(end);
+        self.log.tail.clear();
+        self.log.aborted_read.clear();
+        self.log.sync.generation += 1;
+        self.log.sync.recovery_point = self.log.sync.recovery_point.min(end);
+        while self.log.segments.len() > 1 && self.log.segments.active().facts.base >= end {
+            remove_segment(
+                self.disk,
+                &self.log.dir,
+                self.log.segments.active().facts.base,
+            )?;
+            self.log.segments.pop();
+        }
+        if self.log.segments.active().facts.end > end {
+            self.shorten_active(end)?;
+        }
+        self.log.write_epochs(self.disk)?;
+        self.log.gaps.retain(|gap| gap.from < end);
+        if empties {
+            write_log_start(self.disk, &self.log.dir, end, Synced::Yes)?;
+        }
+        self.log.rebuild_producers(self.disk, now)?;
+        self.log.unfinished_cut = None;
+        Ok(before.saturating_sub(self.log.bytes()))
+    }
+
+    /// Shortens the last segment. If readers may hold what goes, its file is replaced, so that maps of it
+    /// stay whole.
+    fn shorten_active(&mut self, end: Offset) -> Result<(), StorageError> {
+        let base = self.log.segments.active().facts.base;
+        let path = self.log.segments.active().path(&self.log.dir);
+        if end <= base {
+            remove_segment(self.disk, &self.log.dir, base)?;
+            *self.log.segments.active_mut() = Segment::new(end);
+            return Ok(());
+        }
+        let last = self.log.segments.len() - 1;
+        let keep = self.log.with_segment(last, |segment, around| {
+            segment.byte_end_of(self.disk, around, end)
+        })?;
+        // Other batches of the same length may come in place of those that go.
+        remove_indexes(self.disk, &self.log.dir, base)?;
+        self.log.sync.paths.insert(self.log.dir.clone());
+        let cut = if self.log.segments.active().lent_beyond(keep) {
+            replace_by_prefix(self.disk, &path, keep)
+        } else {
+            let cut = self.disk.truncate(&path, keep);
+            cut.and_then(|()| self.disk.sync(&path))
+        };
+        cut.map_err(StorageError::io("shorten", &path))?;
+        let rules = super::scan::ScanRules {
+            base,
+            recovery_point: end,
+            next_base: Some(end),
+            epochs: Some(&self.log.epochs),
+            epoch_before: self.log.epochs.epoch_before(base),
+            unpack_bytes: self.log.segments.active().unpack_bytes(),
+        };
+        let every = self.log.config.index_interval_bytes;
+        let (mut segment, _) = Segment::scanned(self.disk, &path, keep, &rules, every)?;
+        segment.keep_lent(self.log.segments.active(), keep);
+        *self.log.segments.active_mut() = segment;
+        Ok(())
+    }
+
+    /// `end`, or where the batch or damage that holds it begins.
+    fn boundary_before(&mut self, end: Offset) -> Result<Offset, StorageError> {
+        match self.log.batch_at(self.disk, end) {
+            Ok(Some(place)) => Ok(place.header.base_offset),
+            Ok(None) => Ok(end),
+            Err(ReadError::Corrupt { from, .. }) => Ok(from),
+            Err(ReadError::OutOfRange { .. }) => Ok(end),
+            Err(ReadError::Storage(error)) => Err(error),
+        }
+    }
 }
 
 /// Deletes a log directory that no [`Log`] has open. It is renamed first, to `name` and an ending, so that a

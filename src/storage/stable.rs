@@ -10,6 +10,8 @@ use super::disk::Disk;
 use super::error::StorageError;
 use super::first_sequences::FirstSequence;
 use super::log::Log;
+use super::segment_list::SegmentList;
+use super::snapshots::producers_at;
 use super::transactions::OpenTransaction;
 
 /// Segments whose aborted transactions a log keeps in memory besides those of the one that grows.
@@ -53,11 +55,11 @@ impl Log {
         below: Offset,
     ) -> Result<Vec<AbortedTransaction>, StorageError> {
         let mut found = Vec::new();
-        for n in self.segment_of(from)..self.segments.len() {
+        for n in self.segments.segment_of(from)..self.segments.len() {
             if !self.segments[n].facts.has_markers {
                 continue;
             }
-            self.read_aborted(disk, n)?;
+            AbortedLoader { log: self, disk }.read_aborted(n)?;
             let base = self.segments[n].facts.base;
             let read = self.aborted_read.iter().find(|(at, _)| *at == base);
             let list = match (&self.segments[n].aborted, read) {
@@ -82,7 +84,7 @@ impl Log {
         from: Offset,
         pieces: &[Bytes],
     ) -> Result<Vec<AbortedTransaction>, StorageError> {
-        let segments = &self.segments[self.segment_of(from)..];
+        let segments = &self.segments[self.segments.segment_of(from)..];
         let none = !segments.iter().any(|segment| segment.facts.has_markers);
         let last = pieces.last().filter(|_| !none);
         let last = last.and_then(|piece| batches(piece).flatten().last());
@@ -96,80 +98,87 @@ impl Log {
     /// Up to where Fetch lists aborted transactions for records that end at `end`: the next batch with an index entry, or
     /// the segment's end, as Apache Kafka does.
     fn listed_below(&mut self, disk: &mut dyn Disk, end: Offset) -> Result<Offset, StorageError> {
-        let n = self.segment_of(end + -1);
+        let n = self.segments.segment_of(end + -1);
         let indexed = self.with_segment(n, |segment, around| {
             segment.indexed_after(disk, around, end)
         })?;
         Ok(indexed.unwrap_or(self.segments[n].facts.end))
     }
+}
 
+/// Brings the aborted transactions of segments into memory, and rebuilds their files where those are lost.
+pub(super) struct AbortedLoader<'a> {
+    pub log: &'a mut Log,
+    pub disk: &'a mut dyn Disk,
+}
+
+impl AbortedLoader<'_> {
     /// Brings the aborted transactions of a segment that grows into memory.
-    pub(super) fn hold_aborted(
-        &mut self,
-        disk: &mut dyn Disk,
-        n: usize,
-    ) -> Result<(), StorageError> {
-        if let AbortedList::Memory(_) = self.segments[n].aborted {
+    pub fn hold_aborted(&mut self, n: usize) -> Result<(), StorageError> {
+        if let AbortedList::Memory(_) = self.log.segments[n].aborted {
             return Ok(());
         }
-        let list = self.load_aborted(disk, n)?;
-        self.segments[n].aborted = AbortedList::Memory(list);
+        let list = self.load_aborted(n)?;
+        self.log.segments[n].aborted = AbortedList::Memory(list);
         Ok(())
     }
 
     /// Has the aborted transactions of a segment in memory, for a while if it does not grow.
-    fn read_aborted(&mut self, disk: &mut dyn Disk, n: usize) -> Result<(), StorageError> {
-        if n + 1 == self.segments.len() {
-            return self.hold_aborted(disk, n);
+    fn read_aborted(&mut self, n: usize) -> Result<(), StorageError> {
+        if n + 1 == self.log.segments.len() {
+            return self.hold_aborted(n);
         }
-        let base = self.segments[n].facts.base;
-        let held = matches!(self.segments[n].aborted, AbortedList::Memory(_));
-        if held || self.aborted_read.iter().any(|(at, _)| *at == base) {
+        let base = self.log.segments[n].facts.base;
+        let held = matches!(self.log.segments[n].aborted, AbortedList::Memory(_));
+        if held || self.log.aborted_read.iter().any(|(at, _)| *at == base) {
             return Ok(());
         }
-        let list = self.load_aborted(disk, n)?;
+        let list = self.load_aborted(n)?;
         if list.is_empty() {
             // Whoever reads an earlier segment asks for it with every fetch.
-            self.segments[n].aborted = AbortedList::Memory(list);
+            self.log.segments[n].aborted = AbortedList::Memory(list);
             return Ok(());
         }
-        if self.aborted_read.len() >= LISTS_KEPT {
-            self.aborted_read.pop_front();
+        if self.log.aborted_read.len() >= LISTS_KEPT {
+            self.log.aborted_read.pop_front();
         }
-        self.aborted_read.push_back((base, list));
+        self.log.aborted_read.push_back((base, list));
         Ok(())
     }
 
     /// The aborted transactions of a segment from its file, or else from the batches; then the file is written again.
-    fn load_aborted(
-        &mut self,
-        disk: &mut dyn Disk,
-        n: usize,
-    ) -> Result<Vec<AbortedTransaction>, StorageError> {
-        let facts = self.segments[n].facts;
+    fn load_aborted(&mut self, n: usize) -> Result<Vec<AbortedTransaction>, StorageError> {
+        let facts = self.log.segments[n].facts;
         let range = (facts.base, facts.end);
-        if let AbortedList::File = self.segments[n].aborted
-            && let Some(list) = aborted::read(disk, &self.dir, range)?
+        if let AbortedList::File = self.log.segments[n].aborted
+            && let Some(list) = aborted::read(self.disk, &self.log.dir, range)?
         {
             return Ok(list);
         }
-        let known = self.producers_at(disk, facts.base)?;
-        let (start, now) = (self.first_unknown(&known), self.last_append);
+        let known = producers_at(self.disk, &self.log.dir, &self.log.segments, facts.base)?;
+        let (start, now) = (
+            known.first_unknown(&self.log.segments),
+            self.log.last_append,
+        );
         let mut producers = known.producers;
         let mut list = Vec::new();
-        self.walk(disk, start, facts.end, |batch| {
+        self.log.walk(self.disk, start, facts.end, |batch| {
             let aborted = producers.note(batch, now);
             list.extend(aborted.filter(|aborted| aborted.marker >= facts.base));
         })?;
-        if n + 1 < self.segments.len() && aborted::write(disk, &self.dir, range, &list).is_ok() {
+        if n + 1 < self.log.segments.len()
+            && aborted::write(self.disk, &self.log.dir, range, &list).is_ok()
+        {
             // On a full disk it stays lost, and is looked for again.
-            self.segments[n].aborted = AbortedList::File;
+            self.log.segments[n].aborted = AbortedList::File;
         }
         Ok(list)
     }
+}
 
+impl SegmentList {
     /// An aborted transaction's marker was appended.
-    pub(super) fn note_aborted(&mut self, aborted: AbortedTransaction) {
+    pub fn note_aborted(&mut self, aborted: AbortedTransaction) {
         match &mut self.active_mut().aborted {
             AbortedList::Memory(list) => list.push(aborted),
             AbortedList::File | AbortedList::Lost => unreachable!("it was readied to grow"),
@@ -177,8 +186,8 @@ impl Log {
     }
 
     /// Gives segments that were just scanned the aborted transactions that a walk from `start` on found.
-    pub(super) fn place_aborted(&mut self, start: Offset, found: &[AbortedTransaction]) {
-        for segment in &mut self.segments {
+    pub fn place_aborted(&mut self, start: Offset, found: &[AbortedTransaction]) {
+        for segment in self.iter_mut() {
             let facts = &segment.facts;
             if matches!(segment.aborted, AbortedList::Lost) && facts.base >= start {
                 let from = found.partition_point(|aborted| aborted.marker < facts.base);

@@ -13,11 +13,9 @@ use klar_base::ids::Offset;
 
 use super::disk::{Disk, Synced, replace};
 use super::error::StorageError;
-use super::log::{EPOCHS_FILE, Log, LogState, Note, SNAPSHOT};
-use super::segment::{LOG, Segment, file};
-
-/// Producer snapshots kept, by age and by segment: if the newest is torn, the one before it serves.
-const SNAPSHOTS_KEPT: usize = 2;
+use super::log::{EPOCHS_FILE, Log, LogState, Note, SNAPSHOT, write_log_start};
+use super::segment::{Segment, file};
+use super::snapshots::drop_old_snapshots;
 
 /// What waits for a sync.
 #[derive(Debug, Default)]
@@ -30,6 +28,37 @@ pub(super) struct SyncState {
     /// Files of the sync that was begun and has not been answered.
     pub under_way: Option<Vec<PathBuf>>,
     pub failed: Option<String>,
+}
+
+impl SyncState {
+    /// Notes that a file in `dir` was written: both its contents and its name need a sync.
+    pub fn note_written(&mut self, dir: &Path, path: PathBuf) {
+        self.paths.insert(path);
+        self.paths.insert(dir.to_owned());
+    }
+
+    /// Refuses writes after a failed sync.
+    pub fn check_writable(&self, dir: &Path) -> Result<(), StorageError> {
+        match &self.failed {
+            None => Ok(()),
+            Some(cause) => Err(StorageError::SyncFailed {
+                path: dir.to_owned(),
+                cause: cause.clone(),
+            }),
+        }
+    }
+
+    /// Writes the log start down; it is synced with the log's next sync.
+    pub fn put_log_start(
+        &mut self,
+        disk: &mut dyn Disk,
+        dir: &Path,
+        start: Offset,
+    ) -> Result<(), StorageError> {
+        let path = write_log_start(disk, dir, start, Synced::No)?;
+        self.note_written(dir, path);
+        Ok(())
+    }
 }
 
 /// One sync under way: what to sync, and what it will prove.
@@ -62,7 +91,7 @@ impl Log {
             return None;
         }
         let mut files: Vec<PathBuf> = std::mem::take(&mut self.sync.paths).into_iter().collect();
-        let active = self.active();
+        let active = self.segments.active();
         if active.facts.bytes > 0 && active.facts.end > self.sync.recovery_point {
             files.push(active.path(&self.dir));
         }
@@ -104,20 +133,9 @@ impl Log {
         self.sync.failed.is_some()
     }
 
-    /// Refuses writes after a failed sync.
-    pub(super) fn check_writable(&self) -> Result<(), StorageError> {
-        match &self.sync.failed {
-            None => Ok(()),
-            Some(cause) => Err(StorageError::SyncFailed {
-                path: self.dir.clone(),
-                cause: cause.clone(),
-            }),
-        }
-    }
-
     /// Syncs everything now, on this thread. Only for rare moments, such as a start or a clean stop.
     pub fn sync_now(&mut self, disk: &mut dyn Disk) -> Result<(), StorageError> {
-        self.check_writable()?;
+        self.sync.check_writable(&self.dir)?;
         // An unanswered sync proves nothing yet: its files are synced here once more.
         let unanswered = self.sync.under_way.take().unwrap_or_default();
         self.sync.paths.extend(unanswered);
@@ -125,7 +143,7 @@ impl Log {
             let synced = disk.sync_all(&ticket.files);
             self.on_synced(&ticket, all_synced(synced));
         }
-        self.check_writable()
+        self.sync.check_writable(&self.dir)
     }
 
     /// Closes the log at a clean stop and returns what [`Opening::Clean`] needs. Call last; after an error the log must
@@ -141,7 +159,7 @@ impl Log {
     /// The first half of [`Log::close_clean`], for a caller that closes many logs: writes indexes and producers, and
     /// returns what to sync before [`Log::on_synced`] and [`Log::end_close`].
     pub fn begin_close(&mut self, disk: &mut dyn Disk) -> Result<Option<SyncTicket>, StorageError> {
-        self.check_writable()?;
+        self.sync.check_writable(&self.dir)?;
         if self.sync.under_way.is_some() {
             // Should it fail, another sync may find nothing left to write and succeed.
             let path = self.dir.clone();
@@ -149,15 +167,17 @@ impl Log {
         }
         self.finish_cut(disk, self.last_append)?;
         self.roll_back_torn(disk)?;
-        self.finish_merge(disk)?;
+        self.cleaned.finish_merge(disk, &self.dir)?;
         let dir = self.dir.clone();
-        if self.active().owes_indexes() {
+        if self.segments.active().owes_indexes() {
             self.ready_active(disk)?;
         }
-        self.active_mut().write_indexes(disk, &dir, false)?;
+        self.segments
+            .active_mut()
+            .write_indexes(disk, &dir, false)?;
         if self.producers.count() > 0 && self.snapshot_at != Some(self.log_end()) {
             self.write_producers(disk)?;
-            self.drop_old_snapshots(disk);
+            drop_old_snapshots(disk, &self.dir, &self.segments, &mut self.sync);
         }
         if self.epochs_ahead {
             self.write_epochs(disk)?;
@@ -167,7 +187,7 @@ impl Log {
 
     /// What [`Opening::Clean`] needs, once everything is synced.
     pub fn end_close(&self) -> Result<LogState, StorageError> {
-        self.check_writable()?;
+        self.sync.check_writable(&self.dir)?;
         Ok(LogState {
             log_start: self.log_start,
             recovery_point: self.sync.recovery_point,
@@ -183,25 +203,8 @@ impl Log {
         let snapshot = self.producers.to_file();
         replace(disk, &path, &snapshot, Synced::No).map_err(StorageError::io("write", &path))?;
         self.snapshot_at = Some(self.log_end());
-        self.sync.paths.insert(path);
-        self.sync.paths.insert(self.dir.clone());
+        self.sync.note_written(&self.dir, path);
         Ok(())
-    }
-
-    /// Keeps the two newest producer snapshots and those the two newest segments begin with. One that cannot
-    /// be removed does no harm.
-    pub(super) fn drop_old_snapshots(&mut self, disk: &mut dyn Disk) {
-        let Ok(snapshots) = self.snapshots(disk) else {
-            return;
-        };
-        let newest = self.segments.iter().rev().take(SNAPSHOTS_KEPT);
-        let bases: Vec<Offset> = newest.map(|segment| segment.facts.base).collect();
-        let old = snapshots.len().saturating_sub(SNAPSHOTS_KEPT);
-        for at in snapshots[..old].iter().filter(|at| !bases.contains(at)) {
-            let path = file(&self.dir, *at, SNAPSHOT);
-            let _ = disk.remove(&path);
-            self.sync.paths.remove(&path);
-        }
     }
 
     /// Writes the leader epochs.
@@ -218,8 +221,7 @@ impl Log {
         };
         replace(disk, &path, &checkpoint, synced).map_err(StorageError::io("write", &path))?;
         self.epochs_ahead = false;
-        self.sync.paths.insert(path);
-        self.sync.paths.insert(self.dir.clone());
+        self.sync.note_written(&self.dir, path);
         Ok(())
     }
 }
@@ -229,10 +231,4 @@ pub fn all_synced(synced: impl IntoIterator<Item = io::Result<()>>) -> Result<()
     let mut errors = synced.into_iter().filter_map(Result::err);
     let failed = errors.find(|error| error.kind() != io::ErrorKind::NotFound);
     failed.map_or(Ok(()), |error| Err(error.to_string()))
-}
-
-/// Notes that a segment's file must be synced.
-pub(super) fn note_unsynced(paths: &mut BTreeSet<PathBuf>, dir: &Path, base: Offset) {
-    paths.insert(file(dir, base, LOG));
-    paths.insert(dir.to_owned());
 }

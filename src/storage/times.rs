@@ -70,7 +70,7 @@ impl Log {
             })?;
             let late = |timestamp: i64| timestamp >= timestamp_ms;
             let range = (from.max(self.log_start), below.min(facts.end));
-            let found = self.first_record(disk, range, late, budget)?;
+            let found = TimeSearch { log: self, disk }.first_record(range, late, budget)?;
             if found.is_some() {
                 return Ok(found);
             }
@@ -102,38 +102,46 @@ impl Log {
             let (timestamp, segment, ..) = all[*n];
             (timestamp, usize::MAX - segment)
         };
+        let mut search = TimeSearch { log: self, disk };
         while let Some(best) = (0..candidates.len()).max_by_key(|n| latest_first(n, &candidates)) {
             let (timestamp_ms, n, at, walked) = candidates.swap_remove(best);
-            let end = below.min(self.segments[n].facts.end);
+            let end = below.min(search.log.segments[n].facts.end);
             if let Some(at) = at {
                 let is_max = |timestamp: i64| timestamp == timestamp_ms;
-                let found = self.first_record(disk, (at, end), is_max, budget)?;
+                let found = search.first_record((at, end), is_max, budget)?;
                 if found.is_some() {
                     return Ok(found);
                 }
             }
             // The segment's largest is deleted or not readable yet: what is left of it has another.
-            if !walked && let Some((timestamp, at)) = self.max_of_rest(disk, n, end, budget)? {
+            if !walked && let Some((timestamp, at)) = search.max_of_rest(n, end, budget)? {
                 candidates.push((timestamp, n, Some(at), true));
             }
         }
         Ok(None)
     }
+}
 
+/// Looks through the batches of a log for timestamps, once the indexes have said where.
+struct TimeSearch<'a> {
+    log: &'a mut Log,
+    disk: &'a mut dyn Disk,
+}
+
+impl TimeSearch<'_> {
     /// The largest timestamp between log start and `end` in a segment, and the batch or record that has it.
     fn max_of_rest(
         &mut self,
-        disk: &mut dyn Disk,
         n: usize,
         end: Offset,
         budget: &mut LookBudget,
     ) -> Result<Option<(i64, Offset)>, ReadError> {
-        let start = self.log_start;
+        let start = self.log.log_start;
         let mut best: Option<(i64, Offset)> = None;
-        let facts = self.segments[n].facts;
+        let facts = self.log.segments[n].facts;
         let from = facts.base.max(start);
         let believes = facts.header_times != HeaderTimes::Wrong;
-        self.each_batch(disk, (from, end), |batch| {
+        self.each_batch((from, end), |batch| {
             let header = batch.header();
             if header.record_count == 0 {
                 // Its records were compacted away.
@@ -157,18 +165,17 @@ impl Log {
     /// The first record from the batch that holds the range's start on whose timestamp is `wanted`.
     fn first_record(
         &mut self,
-        disk: &mut dyn Disk,
         range: (Offset, Offset),
         wanted: impl Fn(i64) -> bool,
         budget: &mut LookBudget,
     ) -> Result<Option<TimedOffset>, ReadError> {
-        let log_start = self.log_start;
-        let facts = self.segments[self.segment_of(range.0)].facts;
+        let log_start = self.log.log_start;
+        let facts = self.log.segments[self.log.segments.segment_of(range.0)].facts;
         let believes = facts.header_times != HeaderTimes::Wrong;
         let mut found = None;
         // The first batch whose header promised a record it does not have.
         let mut promised = None;
-        self.each_batch(disk, range, |batch| {
+        self.each_batch(range, |batch| {
             // No record is later than its batch.
             let promises = wanted(batch.header().max_timestamp_ms);
             if promises || !believes {
@@ -192,13 +199,12 @@ impl Log {
     /// jumped over.
     fn each_batch(
         &mut self,
-        disk: &mut dyn Disk,
         (from, below): (Offset, Offset),
         mut enough: impl FnMut(&BatchView<'_>) -> bool,
     ) -> Result<(), ReadError> {
         let mut at = from;
         while at < below {
-            let pieces = match self.read(disk, at, below, LOOK_BYTES, true) {
+            let pieces = match self.log.read(self.disk, at, below, LOOK_BYTES, true) {
                 Ok(pieces) => pieces,
                 Err(ReadError::Corrupt { below, .. }) => {
                     at = below;

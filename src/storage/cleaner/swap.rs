@@ -20,6 +20,8 @@ use crate::format::{self, Fields};
 use crate::log::Log;
 use crate::retention::{remove_indexes, remove_segment};
 use crate::segment::{ABORTED, FILES, LOG, Segment, file, known_version};
+use crate::segment_list::SegmentList;
+use crate::sync::SyncState;
 
 /// Where the dirty part begins, by the name of Apache Kafka's file.
 pub const CLEANED_FILE: &str = "cleaner-offset-checkpoint";
@@ -41,6 +43,70 @@ impl Cleaned {
     /// Ends the run under way, because segments change.
     pub fn interrupt(&mut self) {
         self.run = None;
+    }
+
+    /// Removes the files of segments that are part of a merged one by now.
+    pub fn finish_merge(&mut self, disk: &mut dyn Disk, dir: &Path) -> Result<(), StorageError> {
+        let Some((merged, superseded)) = &mut self.leftover else {
+            return Ok(());
+        };
+        while let Some(base) = superseded.last() {
+            remove_segment(disk, dir, *base)?;
+            superseded.pop();
+        }
+        let path = file(dir, *merged, MERGED);
+        match disk.remove(&path) {
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+                return Err(StorageError::io("remove", &path)(error));
+            }
+            _ => self.leftover = None,
+        }
+        Ok(())
+    }
+
+    /// Finds out where the dirty part begins, when the log is opened.
+    pub fn read_cleaned(
+        &mut self,
+        disk: &mut dyn Disk,
+        dir: &Path,
+        entries: &[Entry],
+    ) -> Result<(), StorageError> {
+        if !entries.iter().any(|entry| entry.name == CLEANED_FILE) {
+            return Ok(());
+        }
+        let path = dir.join(CLEANED_FILE);
+        let bytes = read_file(disk, &path)?;
+        let opened = bytes.map(|bytes| {
+            let body = format::open(format::MAGIC_CLEANED, &bytes)?;
+            Fields::new(body).i64().map(Offset)
+        });
+        // Without it the whole log is dirty.
+        self.first_dirty = known_version(opened, &path)?.unwrap_or_default();
+        Ok(())
+    }
+
+    /// The log ends at `end` now: what is written after that is dirty, also after a restart.
+    pub fn cut_cleaned(
+        &mut self,
+        disk: &mut dyn Disk,
+        dir: &Path,
+        sync: &mut SyncState,
+        end: Offset,
+    ) -> Result<(), StorageError> {
+        self.interrupt();
+        if self.first_dirty <= end {
+            return Ok(());
+        }
+        let path = dir.join(CLEANED_FILE);
+        match disk.remove(&path) {
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+                return Err(StorageError::io("remove", &path)(error));
+            }
+            _ => self.first_dirty = end,
+        }
+        sync.paths.remove(&path);
+        sync.paths.insert(dir.to_owned());
+        Ok(())
     }
 }
 
@@ -98,7 +164,7 @@ impl Log {
         let limits = [Some(stable), young, damaged, gap];
         let limit = limits.into_iter().flatten().min().unwrap_or(stable);
         // Whole segments: the one that holds the limit stays.
-        let first_uncleanable = self.segments[self.segment_of(limit)].facts.base;
+        let first_uncleanable = self.segments[self.segments.segment_of(limit)].facts.base;
         let part = |from: Offset, below: Offset| {
             let inside = |s: &&Segment| s.facts.end > from && s.facts.base < below;
             let bytes = sealed.iter().filter(inside).map(|s| s.facts.bytes);
@@ -174,10 +240,10 @@ impl Log {
         let Some(ready) = cleaning.take_ready() else {
             return Ok(current);
         };
-        let Some(range) = self.replaced_by(&ready).filter(|_| current) else {
+        let Some(range) = self.segments.replaced_by(&ready).filter(|_| current) else {
             return Ok(false);
         };
-        self.finish_merge(disk)?;
+        self.cleaned.finish_merge(disk, &self.dir)?;
         self.cleaned.swaps += 1;
         self.swap(disk, cleaning.scratch(), range, ready)?;
         Ok(true)
@@ -202,33 +268,20 @@ impl Log {
         let body = cleaning.end().0.to_be_bytes();
         let checkpoint = format::seal(format::MAGIC_CLEANED, &body);
         replace(disk, &path, &checkpoint, Synced::No).map_err(StorageError::io("write", &path))?;
-        self.sync.paths.insert(path);
-        self.sync.paths.insert(self.dir.clone());
+        self.sync.note_written(&self.dir, path);
         Ok(())
     }
 
     /// Seals the active segment, so that it may be cleaned. Returns the log end.
     pub fn seal(&mut self, disk: &mut dyn Disk, cause: &str) -> Result<Offset, StorageError> {
-        self.check_writable()?;
-        if self.active().facts.bytes > 0 && self.unfinished_cut.is_none() {
+        self.sync.check_writable(&self.dir)?;
+        if self.segments.active().facts.bytes > 0 && self.unfinished_cut.is_none() {
             self.attempt(disk, |log, disk| {
                 log.roll_back_torn(disk)?;
                 log.roll(disk, cause.to_owned())
             })?;
         }
         Ok(self.log_end())
-    }
-
-    /// The segments that a new one replaces, if all of them are there as they were.
-    fn replaced_by(&self, ready: &Ready) -> Option<Range<usize>> {
-        let facts = self.segments.iter().map(|s| &s.facts);
-        let sealed: Vec<_> = facts.map(|f| (f.base, f.end, f.bytes)).collect();
-        let first = sealed
-            .iter()
-            .position(|old| Some(old) == ready.replaces.first())?;
-        let range = first..first + ready.replaces.len();
-        let same = sealed.get(range.clone()) == Some(&ready.replaces[..]);
-        (same && range.end < self.segments.len()).then_some(range)
     }
 
     fn swap(
@@ -277,69 +330,22 @@ impl Log {
             self.tail.clear();
         }
         // What cannot be removed now is removed before anything else changes segments.
-        let _ = self.finish_merge(disk);
+        let _ = self.cleaned.finish_merge(disk, &self.dir);
         Ok(())
     }
+}
 
-    /// Removes the files of segments that are part of a merged one by now.
-    pub(crate) fn finish_merge(&mut self, disk: &mut dyn Disk) -> Result<(), StorageError> {
-        let Some((merged, superseded)) = &mut self.cleaned.leftover else {
-            return Ok(());
-        };
-        while let Some(base) = superseded.last() {
-            remove_segment(disk, &self.dir, *base)?;
-            superseded.pop();
-        }
-        let path = file(&self.dir, *merged, MERGED);
-        match disk.remove(&path) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                return Err(StorageError::io("remove", &path)(error));
-            }
-            _ => self.cleaned.leftover = None,
-        }
-        Ok(())
-    }
-
-    /// Finds out where the dirty part begins, when the log is opened.
-    pub(crate) fn read_cleaned(
-        &mut self,
-        disk: &mut dyn Disk,
-        entries: &[Entry],
-    ) -> Result<(), StorageError> {
-        if !entries.iter().any(|entry| entry.name == CLEANED_FILE) {
-            return Ok(());
-        }
-        let path = self.dir.join(CLEANED_FILE);
-        let bytes = read_file(disk, &path)?;
-        let opened = bytes.map(|bytes| {
-            let body = format::open(format::MAGIC_CLEANED, &bytes)?;
-            Fields::new(body).i64().map(Offset)
-        });
-        // Without it the whole log is dirty.
-        self.cleaned.first_dirty = known_version(opened, &path)?.unwrap_or_default();
-        Ok(())
-    }
-
-    /// The log ends at `end` now: what is written after that is dirty, also after a restart.
-    pub(crate) fn cut_cleaned(
-        &mut self,
-        disk: &mut dyn Disk,
-        end: Offset,
-    ) -> Result<(), StorageError> {
-        self.cleaned.interrupt();
-        if self.cleaned.first_dirty <= end {
-            return Ok(());
-        }
-        let path = self.dir.join(CLEANED_FILE);
-        match disk.remove(&path) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                return Err(StorageError::io("remove", &path)(error));
-            }
-            _ => self.cleaned.first_dirty = end,
-        }
-        self.sync.paths.remove(&path);
-        self.sync.paths.insert(self.dir.clone());
-        Ok(())
+impl SegmentList {
+    /// The segments that a new one replaces, if all of them are there as they were.
+    fn replaced_by(&self, ready: &Ready) -> Option<Range<usize>> {
+        let facts = self.iter().map(|s| &s.facts);
+        let sealed: Vec<_> = facts.map(|f| (f.base, f.end, f.bytes)).collect();
+        let first = sealed
+            .iter()
+            .position(|old| Some(old) == ready.replaces.first())?;
+        let range = first..first + ready.replaces.len();
+        let same = sealed.get(range.clone()) == Some(&ready.replaces[..]);
+        (same && range.end < self.len()).then_some(range)
     }
 }
 

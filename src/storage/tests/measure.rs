@@ -178,6 +178,6 @@ fn ten_thousand_partitions() {
 fn an_idle_log_is_small() {
     let mut disk = crate::MemoryDisk::new();
     let log = fresh(&mut disk, LogConfig::default());
-    let fixed = size_of::<Log>() + size_of_val(&*log.segments);
+    let fixed = size_of::<Log>() + size_of_val(log.segments.as_slice());
     assert!(fixed < 1024, "{fixed} bytes");
 }
