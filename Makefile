@@ -58,6 +58,7 @@ test: build-packages
 # ARGS names the tests whose pictures are wanted: ARGS=groups.
 pictures: build-packages
 	KLAR_PICTURES=.png cargo test --profile sim --locked -p klar-app --test window -- $(ARGS)
+	$(if $(ARGS),true,cargo test --profile sim --locked -p klar-app --test window -- --ignored colour_blind)
 
 # Without FROM each run tries fresh seeds; its first line says which. A failing schedule is kept under target/ with the line that replays it.
 sim: build-packages
