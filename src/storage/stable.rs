@@ -91,18 +91,14 @@ impl Log {
         let Some(end) = last.map(|batch| batch.header().next_offset()) else {
             return Ok(Vec::new());
         };
-        let below = self.listed_below(disk, end)?;
-        self.aborted(disk, from, below)
-    }
-
-    /// Up to where Fetch lists aborted transactions for records that end at `end`: the next batch with an index entry, or
-    /// the segment's end, as Apache Kafka does.
-    fn listed_below(&mut self, disk: &mut dyn Disk, end: Offset) -> Result<Offset, StorageError> {
+        // Fetch lists aborted transactions up to the next batch with an index entry, or up to the segment's end, as
+        // Apache Kafka does.
         let n = self.segments.segment_of(end + -1);
         let indexed = self.with_segment(n, |segment, around| {
             segment.indexed_after(disk, around, end)
         })?;
-        Ok(indexed.unwrap_or(self.segments[n].facts.end))
+        let below = indexed.unwrap_or(self.segments[n].facts.end);
+        self.aborted(disk, from, below)
     }
 }
 
