@@ -21,9 +21,9 @@ use super::subscription::{
     Holding, decode_assignment, decode_subscriber, encode_assignment, encode_subscription,
 };
 use super::{GroupConsumer, GroupProtocol, MemberState, NO_GENERATION};
-use crate::CallError;
 use crate::consumer::Place;
 use crate::links::{Answer, Lane};
+use crate::{CallError, ClusterView};
 
 /// The protocol type of groups of consumers.
 const PROTOCOL_TYPE: &str = "consumer";
@@ -58,6 +58,20 @@ struct Planning {
     until: Time,
 }
 
+impl GroupProtocol {
+    fn assignors(&self) -> &[Assignor] {
+        match self {
+            GroupProtocol::Classic { assignors } => assignors,
+            GroupProtocol::Consumer { .. } => &[],
+        }
+    }
+
+    /// Whether the member reads on while the group rebalances (KIP-429).
+    fn is_cooperative(&self) -> bool {
+        self.assignors().iter().all(|a| a.is_cooperative())
+    }
+}
+
 impl GroupConsumer {
     pub(super) fn step_classic(&mut self, now: Time) {
         if self.leaving.is_some() {
@@ -83,11 +97,11 @@ impl GroupConsumer {
 
     /// When [`step_classic`](Self::step_classic) has something to do.
     pub(super) fn classic_wakeups(&self) -> [Option<Time>; 3] {
-        let classic = !self.assignors().is_empty();
+        let classic = !self.config.protocol.assignors().is_empty();
         let stable = classic && self.member.state == MemberState::Stable;
         [
             Some(self.member.next_heartbeat).filter(|_| stable),
-            Some(self.session_end()).filter(|_| stable),
+            Some(self.member.session_end(&self.config)).filter(|_| stable),
             self.classic
                 .planning
                 .as_ref()
@@ -103,22 +117,10 @@ impl GroupConsumer {
         let why = why.to_owned();
         self.classic.rejoin = Some(why.clone());
         self.events.add(GroupEvent::RebalanceBegan { why });
-        if !self.is_cooperative() {
-            let all: BTreeSet<Place> = self.owned.keys().cloned().collect();
-            self.begin_release(now, all);
+        if !self.config.protocol.is_cooperative() {
+            let all: BTreeSet<Place> = self.partitions.owned.keys().cloned().collect();
+            self.partitions.begin_release(now, all);
         }
-    }
-
-    fn assignors(&self) -> &[Assignor] {
-        match &self.config.protocol {
-            GroupProtocol::Classic { assignors } => assignors,
-            GroupProtocol::Consumer { .. } => &[],
-        }
-    }
-
-    /// Whether the member reads on while the group rebalances (KIP-429).
-    fn is_cooperative(&self) -> bool {
-        self.assignors().iter().all(|a| a.is_cooperative())
     }
 
     fn join(&mut self, now: Time) {
@@ -158,7 +160,7 @@ impl GroupConsumer {
     fn join_request(&self) -> Result<JoinGroupRequest, klar_wire::EncodeError> {
         let remembered = self.member.remembered.as_ref();
         let holding = Holding {
-            owned: self.owned.keys().cloned().collect(),
+            owned: self.partitions.owned.keys().cloned().collect(),
             generation: self.member.generation,
             remembered,
         };
@@ -177,6 +179,8 @@ impl GroupConsumer {
             group_instance_id: self.config.instance_id.clone(),
             protocol_type: PROTOCOL_TYPE.to_owned(),
             protocols: self
+                .config
+                .protocol
                 .assignors()
                 .iter()
                 .map(protocol)
@@ -201,7 +205,7 @@ impl GroupConsumer {
 
     /// The coordinator does not know the member or its generation: what it owned is lost.
     fn reset(&mut self, error: ErrorCode) {
-        self.lose_all();
+        self.partitions.lose_all(&mut self.events);
         let id = std::mem::take(&mut self.member.id);
         self.forget_membership();
         if error == ErrorCode::IllegalGeneration {
@@ -247,7 +251,7 @@ impl GroupConsumer {
     fn enter_generation(&mut self, now: Time, response: JoinGroupResponse) {
         let name = response.protocol_name.clone().unwrap_or_default();
         let named = |assignor: &Assignor| assignor.name() == name;
-        let chosen = self.assignors().iter().copied().find(named);
+        let chosen = self.config.protocol.assignors().iter().copied().find(named);
         let ours = response.protocol_type.as_deref().unwrap_or(PROTOCOL_TYPE) == PROTOCOL_TYPE;
         if chosen.is_none() || !ours {
             let code = ErrorCode::InconsistentGroupProtocol.code();
@@ -307,25 +311,6 @@ impl GroupConsumer {
         });
     }
 
-    /// How many partitions each topic of the group has; none if it does not exist.
-    fn counts(&self, members: &[Subscriber]) -> BTreeMap<String, i32> {
-        let count = |topic: String| {
-            let count = self.partition_count(&topic).unwrap_or(0);
-            (topic, count)
-        };
-        subscribed(members).into_iter().map(count).collect()
-    }
-
-    /// `None` if Metadata does not say.
-    fn partition_count(&self, topic: &str) -> Option<i32> {
-        let known = self.cluster().topics.get(topic)?;
-        match ErrorCode::from_code(known.error) {
-            Some(ErrorCode::None) => i32::try_from(known.partitions.len()).ok(),
-            Some(ErrorCode::UnknownTopicOrPartition) => Some(0),
-            _ => None,
-        }
-    }
-
     /// Shares the partitions out once every topic is known, or known not to be.
     fn assign(&mut self, now: Time) {
         let Some(planning) = &self.classic.planning else {
@@ -341,7 +326,7 @@ impl GroupConsumer {
         let Some(Planning { members, keeps, .. }) = self.classic.planning.take() else {
             return;
         };
-        let counts = self.counts(&members);
+        let counts = counts(self.cluster(), &members);
         if keeps {
             self.classic.leads = Some(counts);
             self.classic.to_sync = Some(Vec::new());
@@ -419,24 +404,18 @@ impl GroupConsumer {
         self.member.last_heard = now;
         self.member.next_heartbeat = now.plus_ms(self.config.heartbeat_interval_ms.into());
         self.member.remembered = Some((target.iter().cloned().collect(), self.member.generation));
-        let owned: BTreeSet<Place> = self.owned.keys().cloned().collect();
+        let owned: BTreeSet<Place> = self.partitions.owned.keys().cloned().collect();
         let gone: BTreeSet<Place> = owned.difference(&target).cloned().collect();
         self.take_over(now, target.difference(&owned).cloned().collect());
         if !gone.is_empty() && self.member.state == MemberState::Stable {
-            self.begin_release(now, gone);
+            self.partitions.begin_release(now, gone);
             self.rejoin(now, "others wait for partitions that were given up");
         }
     }
 
-    fn session_end(&self) -> Time {
-        self.member
-            .last_heard
-            .plus_ms(self.config.session_timeout_ms.into())
-    }
-
     /// A coordinator that answered no heartbeat for a session is as good as gone.
     fn mind_session(&mut self, now: Time) {
-        if self.session_end() <= now {
+        if self.member.session_end(&self.config) <= now {
             self.member.last_heard = now;
             self.lose_coordinator(now, "no heartbeat was answered within session.timeout.ms");
         }
@@ -488,7 +467,7 @@ impl GroupConsumer {
     /// A commit was refused because the group is elsewhere: it is time to join again.
     pub(super) fn on_refused_generation(&mut self, now: Time, error: ErrorCode) {
         match error {
-            _ if self.assignors().is_empty() => {}
+            _ if self.config.protocol.assignors().is_empty() => {}
             ErrorCode::RebalanceInProgress if self.member.state == MemberState::Stable => {
                 self.rejoin(now, error.name());
             }
@@ -505,7 +484,7 @@ impl GroupConsumer {
             return;
         };
         let changed = shared.iter().any(|(topic, count)| {
-            let now = self.partition_count(topic);
+            let now = partition_count(self.cluster(), topic);
             now.is_some_and(|now| now != *count)
         });
         if changed {
@@ -520,4 +499,23 @@ fn subscribed(members: &[Subscriber]) -> BTreeSet<String> {
         .iter()
         .flat_map(|m| m.topics.iter().cloned())
         .collect()
+}
+
+/// How many partitions each topic of the group has; none if it does not exist.
+fn counts(cluster: &ClusterView, members: &[Subscriber]) -> BTreeMap<String, i32> {
+    let count = |topic: String| {
+        let count = partition_count(cluster, &topic).unwrap_or(0);
+        (topic, count)
+    };
+    subscribed(members).into_iter().map(count).collect()
+}
+
+/// `None` if Metadata does not say.
+fn partition_count(cluster: &ClusterView, topic: &str) -> Option<i32> {
+    let known = cluster.topics.get(topic)?;
+    match ErrorCode::from_code(known.error) {
+        Some(ErrorCode::None) => i32::try_from(known.partitions.len()).ok(),
+        Some(ErrorCode::UnknownTopicOrPartition) => Some(0),
+        _ => None,
+    }
 }

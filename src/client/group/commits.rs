@@ -11,7 +11,7 @@ use klar_wire::{ApiKey, ErrorCode, Writer};
 
 use super::coordinator::{Ask, Sent, pause_ms};
 use super::events::{GroupEvent, offsets_of};
-use super::owned::Owned;
+use super::owned::{Owned, OwnedPartitions};
 use super::subscription::by_topic;
 use super::{CommitPolicy, GroupConsumer};
 use crate::CallError;
@@ -51,7 +51,7 @@ impl Staged {
     }
 }
 
-impl GroupConsumer {
+impl OwnedPartitions {
     /// Records whose offsets are committed; stages the next ones otherwise.
     pub(super) fn take_staged(&mut self) -> Vec<Fetched> {
         if self.staged.is_none() {
@@ -104,7 +104,7 @@ impl GroupConsumer {
 
     /// The offset to commit for a partition: before processing the end of what is staged, else what is processed.
     fn target(&self, place: &Place, owned: &Owned) -> Option<Offset> {
-        if self.config.commit == CommitPolicy::BeforeProcessing {
+        if self.policy == CommitPolicy::BeforeProcessing {
             let staged = self.staged.as_ref().and_then(|staged| staged.end(place));
             return staged.or(owned.position);
         }
@@ -123,30 +123,51 @@ impl GroupConsumer {
             .filter(|(place, owned)| self.is_uncommitted(place, owned))
             .filter_map(|(place, owned)| Some((place.clone(), self.target(place, owned)?)))
     }
+}
 
+impl Commits {
     /// Whether the policy, the caller or an end has it commit now.
-    fn is_commit_due(&mut self, now: Time) -> bool {
-        let ending = self.release.is_some() || self.leaving.is_some();
-        self.commits.asked
-            || match self.config.commit {
+    fn is_commit_due(&mut self, now: Time, policy: CommitPolicy, ending: bool) -> bool {
+        self.asked
+            || match policy {
                 CommitPolicy::BeforeProcessing | CommitPolicy::AfterProcessing => true,
                 CommitPolicy::Never => false,
                 CommitPolicy::Interval { ms } => {
-                    let due = *self.commits.next_interval.get_or_insert(now.plus_ms(ms));
+                    let due = *self.next_interval.get_or_insert(now.plus_ms(ms));
                     ending || due <= now
                 }
             }
     }
 
+    /// Tries the commit again after a pause.
+    fn commit_again(&mut self, now: Time) {
+        self.in_flight = false;
+        self.not_before = Some(now.plus_ms(pause_ms(self.failures)));
+        self.failures = self.failures.saturating_add(1);
+        // An interval that failed is not waited for again.
+        self.next_interval = self.next_interval.map(|_| now);
+    }
+
+    /// When a commit is due.
+    pub(super) fn commit_wakeups(&self) -> [Option<Time>; 3] {
+        [self.not_before, self.next_interval, self.fetch_not_before]
+    }
+}
+
+impl GroupConsumer {
     pub(super) fn send_commit(&mut self, now: Time) {
         let pausing = self.commits.not_before.is_some_and(|at| at > now);
-        if self.commits.in_flight || pausing || !self.is_in_group() || !self.is_commit_due(now) {
+        if self.commits.in_flight || pausing || !self.member.is_in_group() {
+            return;
+        }
+        let ending = self.partitions.release.is_some() || self.leaving.is_some();
+        if !self.commits.is_commit_due(now, self.config.commit, ending) {
             return;
         }
         if let CommitPolicy::Interval { ms } = self.config.commit {
             self.commits.next_interval = Some(now.plus_ms(ms));
         }
-        let offsets: Vec<(Place, Offset)> = self.uncommitted().collect();
+        let offsets: Vec<(Place, Offset)> = self.partitions.uncommitted().collect();
         if offsets.is_empty() {
             self.commits.asked = false;
             return;
@@ -189,19 +210,10 @@ impl GroupConsumer {
         }
     }
 
-    /// Tries the commit again after a pause.
-    pub(super) fn commit_again(&mut self, now: Time) {
-        self.commits.in_flight = false;
-        self.commits.not_before = Some(now.plus_ms(pause_ms(self.commits.failures)));
-        self.commits.failures = self.commits.failures.saturating_add(1);
-        // An interval that failed is not waited for again.
-        self.commits.next_interval = self.commits.next_interval.map(|_| now);
-    }
-
     pub(super) fn on_commit_lost(&mut self, now: Time, offsets: Vec<(Place, Offset)>) {
         let offsets = offsets_of(offsets);
         self.events.add(GroupEvent::CommitLost { offsets });
-        self.commit_again(now);
+        self.commits.commit_again(now);
     }
 
     pub(super) fn on_committed(
@@ -214,7 +226,7 @@ impl GroupConsumer {
         self.commits.in_flight = false;
         let decoded = OffsetCommitResponse::decode(&mut answer.reader, answer.version);
         let Ok(response) = decoded else {
-            self.commit_again(now);
+            self.commits.commit_again(now);
             return;
         };
         let mut codes = BTreeMap::new();
@@ -252,28 +264,30 @@ impl GroupConsumer {
         let error = code.and_then(E::from_code);
         match error {
             Some(E::None) => self.on_commit_done(offsets),
-            None if code.is_none() => self.commit_again(now),
+            None if code.is_none() => self.commits.commit_again(now),
             Some(E::RequestTimedOut) => {
                 self.lose_coordinator(now, E::RequestTimedOut.name());
-                self.commit_again(now);
+                self.commits.commit_again(now);
             }
             // KIP-848: the next heartbeat brings the epoch to commit in.
-            Some(E::StaleMemberEpoch) => self.commit_again(now),
-            _ if self.is_coordinators(now, error) => self.commit_again(now),
+            Some(E::StaleMemberEpoch) => self.commits.commit_again(now),
+            _ if self.is_coordinators(now, error) => self.commits.commit_again(now),
             Some(error @ (E::UnknownTopicOrPartition | E::UnknownTopicId)) => {
                 // Of a topic that was deleted nobody will know again: what is being given up need not wait for it.
-                let is_going = |(place, _): &(Place, Offset)| self.is_releasing(place);
+                let is_going = |(place, _): &(Place, Offset)| self.partitions.is_releasing(place);
                 let (going, staying): (Vec<_>, Vec<_>) = offsets.into_iter().partition(is_going);
                 if !going.is_empty() {
                     let places: Vec<Place> = going.iter().map(|(place, _)| place.clone()).collect();
                     self.on_commit_refused(now, error, error.code(), going, generation);
-                    places.iter().for_each(|place| self.take_back(place));
+                    places
+                        .iter()
+                        .for_each(|place| self.partitions.take_back(place));
                 }
                 if !staying.is_empty() {
-                    self.commit_again(now);
+                    self.commits.commit_again(now);
                 }
             }
-            Some(error) if error.retriable() => self.commit_again(now),
+            Some(error) if error.retriable() => self.commits.commit_again(now),
             _ => {
                 let error = error.unwrap_or(E::UnknownServerError);
                 self.on_commit_refused(now, error, code.unwrap_or_default(), offsets, generation);
@@ -285,7 +299,7 @@ impl GroupConsumer {
         self.commits.failures = 0;
         self.commits.not_before = None;
         for (place, offset) in &offsets {
-            if let Some(owned) = self.owned.get_mut(place) {
+            if let Some(owned) = self.partitions.owned.get_mut(place) {
                 owned.committed = Some(*offset);
             }
         }
@@ -306,7 +320,12 @@ impl GroupConsumer {
         let rebalancing = error == ErrorCode::RebalanceInProgress || late;
         for (place, offset) in &offsets {
             // What stays with the member through a rebalance is committed after it.
-            if let Some(owned) = self.owned.get_mut(place).filter(|_| !rebalancing) {
+            if let Some(owned) = self
+                .partitions
+                .owned
+                .get_mut(place)
+                .filter(|_| !rebalancing)
+            {
                 owned.refused = Some(*offset);
             }
         }
@@ -320,7 +339,7 @@ impl GroupConsumer {
             ErrorCode::GroupAuthorizationFailed,
         ];
         if rebalancing {
-            self.commit_again(now);
+            self.commits.commit_again(now);
         }
         if generation == self.member.generation {
             if fatal.contains(&error) {
@@ -329,14 +348,5 @@ impl GroupConsumer {
                 self.on_refused_generation(now, error);
             }
         }
-    }
-
-    /// When a commit is due.
-    pub(super) fn commit_wakeups(&self) -> [Option<Time>; 3] {
-        [
-            self.commits.not_before,
-            self.commits.next_interval,
-            self.commits.fetch_not_before,
-        ]
     }
 }

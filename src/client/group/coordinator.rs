@@ -61,6 +61,14 @@ impl Ask {
     }
 }
 
+impl Coordinator {
+    fn find_again(&mut self, now: Time) {
+        self.asking = false;
+        self.not_before = Some(now.plus_ms(pause_ms(self.failures)));
+        self.failures = self.failures.saturating_add(1);
+    }
+}
+
 impl GroupConsumer {
     /// Asks who coordinates the group, if that is not known.
     pub(super) fn find_coordinator(&mut self, now: Time) {
@@ -83,7 +91,7 @@ impl GroupConsumer {
         };
         let group = &self.config.group_id;
         let request = finding::question(Coordinated::Group, group, version);
-        let ticket = self.reader.ticket();
+        let ticket = self.partitions.reader.ticket();
         let write = |writer: &mut Writer, version| request.encode(writer, version);
         let api = (key, version);
         match self.links_mut().send(now, link, api, Some(ticket), write) {
@@ -102,18 +110,12 @@ impl GroupConsumer {
                 self.coordinator.known = Some((broker, address));
                 self.events.add(GroupEvent::Coordinator { broker });
             }
-            None => self.find_again(now),
+            None => self.coordinator.find_again(now),
             Some(Err((code, message))) => match ErrorCode::from_code(code) {
-                Some(error) if error.retriable() => self.find_again(now),
+                Some(error) if error.retriable() => self.coordinator.find_again(now),
                 _ => self.fail(CallError::broker(code, message)),
             },
         }
-    }
-
-    fn find_again(&mut self, now: Time) {
-        self.coordinator.asking = false;
-        self.coordinator.not_before = Some(now.plus_ms(pause_ms(self.coordinator.failures)));
-        self.coordinator.failures = self.coordinator.failures.saturating_add(1);
     }
 
     /// The coordinator is to be looked for again.
@@ -123,7 +125,7 @@ impl GroupConsumer {
             self.modern.told = None;
             let why = why.to_owned();
             self.events.add(GroupEvent::CoordinatorLost { why });
-            self.find_again(now);
+            self.coordinator.find_again(now);
         }
     }
 
@@ -149,7 +151,7 @@ impl GroupConsumer {
             self.fail(CallError::Unsupported { api });
             return false;
         };
-        let ticket = self.reader.ticket();
+        let ticket = self.partitions.reader.ticket();
         let api = (ask.key, version);
         let links: &mut Links = self.links_mut();
         if let Err(error) = links.send(now, link, api, Some(ticket), write) {
@@ -196,7 +198,7 @@ impl GroupConsumer {
 
     pub(super) fn on_loss(&mut self, now: Time, sent: Sent, why: &str) {
         if let Sent::FindCoordinator = sent {
-            self.find_again(now);
+            self.coordinator.find_again(now);
             return;
         }
         self.lose_coordinator(now, why);

@@ -13,8 +13,11 @@ use klar_wire::{ApiKey, ErrorCode, Writer};
 
 use super::coordinator::{Ask, Sent, pause_ms};
 use super::events::GroupEvent;
+use super::owned::OwnedPartitions;
 use super::subscription::by_topic;
-use super::{GroupConfig, GroupConsumer, GroupProtocol, MAX_OWNED, MemberState, Subscription};
+use super::{
+    GroupConfig, GroupConsumer, GroupProtocol, MAX_OWNED, Member, MemberState, Subscription,
+};
 use crate::CallError;
 use crate::consumer::Place;
 use crate::links::{Answer, Lane};
@@ -63,6 +66,83 @@ impl GroupConfig {
     }
 }
 
+impl Member {
+    /// The epoch with which the member says that it goes.
+    pub(super) fn leave_request(&self, config: &GroupConfig) -> ConsumerGroupHeartbeatRequest {
+        let is_static = config.instance_id.is_some();
+        ConsumerGroupHeartbeatRequest {
+            group_id: config.group_id.clone(),
+            member_id: self.id.clone(),
+            member_epoch: if is_static { LEAVING_STATIC } else { LEAVING },
+            instance_id: config.instance_id.clone(),
+            rebalance_timeout_ms: UNCHANGED_MS,
+            ..ConsumerGroupHeartbeatRequest::default()
+        }
+    }
+}
+
+impl Modern {
+    /// Whether the member has what it was told to have and has not said so yet: also where it had that already, because
+    /// the coordinator may wait to hear that what it never took is given up.
+    fn acknowledges(&self) -> bool {
+        self.unacknowledged && self.target.is_none()
+    }
+
+    /// What does not change is told when joining, and when the coordinator may have missed it.
+    fn heartbeat_request(
+        &self,
+        config: &GroupConfig,
+        member: &Member,
+        joining: bool,
+        has: &ByTopicId,
+    ) -> ConsumerGroupHeartbeatRequest {
+        let mut request = ConsumerGroupHeartbeatRequest {
+            group_id: config.group_id.clone(),
+            member_id: member.id.clone(),
+            member_epoch: if joining { JOINING } else { member.generation },
+            instance_id: config.instance_id.clone(),
+            rebalance_timeout_ms: UNCHANGED_MS,
+            ..ConsumerGroupHeartbeatRequest::default()
+        };
+        let all = joining || self.told.is_none();
+        if all {
+            request.rebalance_timeout_ms = config.max_poll_interval_ms;
+            match &config.subscription {
+                Subscription::Topics(topics) => {
+                    request.subscribed_topic_names = Some(topics.clone());
+                }
+                Subscription::Pattern(pattern) => {
+                    request.subscribed_topic_names = Some(Vec::new());
+                    request.subscribed_topic_regex = Some(pattern.clone());
+                }
+            }
+            if let GroupProtocol::Consumer { assignor, .. } = &config.protocol {
+                request.server_assignor = assignor.clone();
+            }
+        }
+        if all || self.told.as_ref() != Some(has) || self.acknowledges() {
+            let one = |(id, partitions): (&TopicId, &BTreeSet<i32>)| TopicPartitions {
+                topic_id: *id,
+                partitions: partitions.iter().copied().collect(),
+            };
+            request.topic_partitions = Some(has.iter().map(one).collect());
+        }
+        request
+    }
+}
+
+impl OwnedPartitions {
+    /// What the member has, by topic id.
+    fn has(&self) -> ByTopicId {
+        let topics = by_topic(self.owned.keys()).into_iter();
+        let by_id = |(topic, partitions): (String, Vec<i32>)| {
+            let id = self.reader.cluster().topic_id(&topic);
+            (id, partitions.into_iter().collect())
+        };
+        topics.map(by_id).collect()
+    }
+}
+
 impl GroupConsumer {
     pub(super) fn step_modern(&mut self, now: Time) {
         let member = matches!(
@@ -78,7 +158,7 @@ impl GroupConsumer {
         let pausing = self.member.not_before.is_some_and(|at| at > now);
         let joins = self.member.state == MemberState::Unjoined;
         let told = self.modern.told.as_ref();
-        let tells = told.is_none_or(|told| *told != self.has());
+        let tells = told.is_none_or(|told| *told != self.partitions.has());
         let may_tell = self.modern.next_told <= now;
         let due = joins || (tells && may_tell) || self.member.next_heartbeat <= now;
         if due && !pausing && !self.modern.in_flight && self.member.state != MemberState::Joining {
@@ -98,29 +178,15 @@ impl GroupConsumer {
         Some(next).filter(|_| modern && stable)
     }
 
-    /// Whether the member has what it was told to have and has not said so yet: also where it had that already, because
-    /// the coordinator may wait to hear that what it never took is given up.
-    fn acknowledges(&self) -> bool {
-        self.modern.unacknowledged && self.modern.target.is_none()
-    }
-
-    /// What the member has, by topic id.
-    fn has(&self) -> ByTopicId {
-        let topics = by_topic(self.owned.keys()).into_iter();
-        let by_id = |(topic, partitions): (String, Vec<i32>)| {
-            let id = self.cluster().topic_id(&topic);
-            (id, partitions.into_iter().collect())
-        };
-        topics.map(by_id).collect()
-    }
-
     fn send_modern_heartbeat(&mut self, now: Time) {
         let joining = self.member.state == MemberState::Unjoined;
         if joining && self.coordinator.known.is_none() {
             return;
         }
-        let has = self.has();
-        let request = self.heartbeat_request(joining, &has);
+        let has = self.partitions.has();
+        let request = self
+            .modern
+            .heartbeat_request(&self.config, &self.member, joining, &has);
         let ask = Ask::of(ApiKey::ConsumerGroupHeartbeat, Lane::Group);
         let write = |writer: &mut Writer, version| request.encode(writer, version);
         if !self.ask_coordinator(now, ask, Sent::ModernHeartbeat, write) {
@@ -139,46 +205,6 @@ impl GroupConsumer {
             let why = "the member is in no epoch".to_owned();
             self.events.add(GroupEvent::RebalanceBegan { why });
         }
-    }
-
-    /// What does not change is told when joining, and when the coordinator may have missed it.
-    fn heartbeat_request(&self, joining: bool, has: &ByTopicId) -> ConsumerGroupHeartbeatRequest {
-        let mut request = ConsumerGroupHeartbeatRequest {
-            group_id: self.config.group_id.clone(),
-            member_id: self.member.id.clone(),
-            member_epoch: if joining {
-                JOINING
-            } else {
-                self.member.generation
-            },
-            instance_id: self.config.instance_id.clone(),
-            rebalance_timeout_ms: UNCHANGED_MS,
-            ..ConsumerGroupHeartbeatRequest::default()
-        };
-        let all = joining || self.modern.told.is_none();
-        if all {
-            request.rebalance_timeout_ms = self.config.max_poll_interval_ms;
-            match &self.config.subscription {
-                Subscription::Topics(topics) => {
-                    request.subscribed_topic_names = Some(topics.clone());
-                }
-                Subscription::Pattern(pattern) => {
-                    request.subscribed_topic_names = Some(Vec::new());
-                    request.subscribed_topic_regex = Some(pattern.clone());
-                }
-            }
-            if let GroupProtocol::Consumer { assignor, .. } = &self.config.protocol {
-                request.server_assignor = assignor.clone();
-            }
-        }
-        if all || self.modern.told.as_ref() != Some(has) || self.acknowledges() {
-            let one = |(id, partitions): (&TopicId, &BTreeSet<i32>)| TopicPartitions {
-                topic_id: *id,
-                partitions: partitions.iter().copied().collect(),
-            };
-            request.topic_partitions = Some(has.iter().map(one).collect());
-        }
-        request
     }
 
     pub(super) fn on_modern_heartbeat(&mut self, now: Time, mut answer: Answer) {
@@ -215,7 +241,7 @@ impl GroupConsumer {
 
     /// The coordinator goes on without the member: what it had is lost, and it joins as at first.
     fn fence(&mut self, now: Time, error: ErrorCode) {
-        self.lose_all();
+        self.partitions.lose_all(&mut self.events);
         self.forget_membership();
         let why = error.name().to_owned();
         self.events.add(GroupEvent::RebalanceBegan { why });
@@ -267,11 +293,11 @@ impl GroupConsumer {
             return;
         }
         target.retain(|_, partitions| !partitions.is_empty());
-        if target != self.has() {
+        if target != self.partitions.has() {
             let why = "the coordinator wants the member to have other partitions".to_owned();
             self.events.add(GroupEvent::RebalanceBegan { why });
             // A release that is under way was for another assignment.
-            self.cancel_release();
+            self.partitions.cancel_release();
         }
         self.links_mut().forget_topic_ids();
         self.modern.target = Some(target);
@@ -294,8 +320,9 @@ impl GroupConsumer {
             let place = |index: &i32| (name.clone(), PartitionIndex(*index));
             wanted.extend(partitions.iter().map(place));
         }
-        let owned: BTreeSet<Place> = self.owned.keys().cloned().collect();
-        self.begin_release(now, owned.difference(&wanted).cloned().collect());
+        let owned: BTreeSet<Place> = self.partitions.owned.keys().cloned().collect();
+        self.partitions
+            .begin_release(now, owned.difference(&wanted).cloned().collect());
         if !self.is_released(now) {
             self.modern.target = Some(target);
             return;
@@ -306,18 +333,5 @@ impl GroupConsumer {
         }
         // What is not known by name yet is taken once it is.
         self.modern.target = Some(target).filter(|_| unknown);
-    }
-
-    /// The epoch with which the member says that it goes.
-    pub(super) fn leave_request(&self) -> ConsumerGroupHeartbeatRequest {
-        let is_static = self.config.instance_id.is_some();
-        ConsumerGroupHeartbeatRequest {
-            group_id: self.config.group_id.clone(),
-            member_id: self.member.id.clone(),
-            member_epoch: if is_static { LEAVING_STATIC } else { LEAVING },
-            instance_id: self.config.instance_id.clone(),
-            rebalance_timeout_ms: UNCHANGED_MS,
-            ..ConsumerGroupHeartbeatRequest::default()
-        }
     }
 }

@@ -7,7 +7,7 @@ use klar_wire::{ApiKey, Writer};
 use super::coordinator::{Ask, Sent};
 use super::events::GroupEvent;
 use super::owned::Phase;
-use super::{CommitPolicy, GroupConsumer, GroupProtocol, MemberState};
+use super::{CommitPolicy, GroupConfig, GroupConsumer, GroupProtocol, Member, MemberState};
 use crate::consumer::Place;
 
 /// How long leaving may take, commit included, milliseconds.
@@ -21,19 +21,31 @@ pub(super) struct Leaving {
     told: bool,
 }
 
+impl Member {
+    /// Whether the coordinator is to hear that the member goes.
+    fn must_tell(&self, config: &GroupConfig) -> bool {
+        match config.protocol {
+            GroupProtocol::Classic { .. } => !self.id.is_empty() && config.instance_id.is_none(),
+            GroupProtocol::Consumer { .. } => self.state != MemberState::Unjoined,
+        }
+    }
+}
+
 impl GroupConsumer {
-    pub(super) fn begin_leaving(&mut self, now: Time) {
+    /// Leaves the group, committing first what is processed unless the policy is never to. A static member is not
+    /// taken out of a classic group (KIP-345). Ends in [`MemberState::Closed`].
+    pub fn close(&mut self, now: Time) {
         let over = matches!(self.member.state, MemberState::Closed | MemberState::Failed);
         if over || self.leaving.is_some() {
             return;
         }
-        self.take_back_staged();
-        self.busy_since = None;
+        self.partitions.take_back_staged();
+        self.partitions.busy_since = None;
         let until = now.plus_ms(LEAVE_PATIENCE_MS);
         self.leaving = Some(Leaving { until, told: false });
-        let all: Vec<Place> = self.owned.keys().cloned().collect();
+        let all: Vec<Place> = self.partitions.owned.keys().cloned().collect();
         for place in &all {
-            self.reader.pause(&place.0, place.1, true);
+            self.partitions.reader.pause(&place.0, place.1, true);
         }
     }
 
@@ -46,12 +58,13 @@ impl GroupConsumer {
             self.on_left();
             return;
         }
-        let commits = self.config.commit != CommitPolicy::Never && self.is_in_group();
-        let open = self.commits.in_flight || (commits && self.uncommitted().next().is_some());
+        let commits = self.config.commit != CommitPolicy::Never && self.member.is_in_group();
+        let open =
+            self.commits.in_flight || (commits && self.partitions.uncommitted().next().is_some());
         if told || open {
             return;
         }
-        if !self.must_tell() {
+        if !self.member.must_tell(&self.config) {
             self.on_left();
         } else if self.send_leave(now, "the consumer was closed")
             && let Some(leaving) = &mut self.leaving
@@ -60,24 +73,14 @@ impl GroupConsumer {
         }
     }
 
-    /// Whether the coordinator is to hear that the member goes.
-    fn must_tell(&self) -> bool {
-        match self.config.protocol {
-            GroupProtocol::Classic { .. } => {
-                !self.member.id.is_empty() && self.config.instance_id.is_none()
-            }
-            GroupProtocol::Consumer { .. } => self.member.state != MemberState::Unjoined,
-        }
-    }
-
     /// Tells the coordinator that the member goes; false if it cannot be told now, or need not be.
     pub(super) fn send_leave(&mut self, now: Time, why: &str) -> bool {
-        if !self.must_tell() {
+        if !self.member.must_tell(&self.config) {
             return false;
         }
         let lane = self.free_lane();
         if let GroupProtocol::Consumer { .. } = self.config.protocol {
-            let request = self.leave_request();
+            let request = self.member.leave_request(&self.config);
             let write = |writer: &mut Writer, version| request.encode(writer, version);
             let ask = Ask::of(ApiKey::ConsumerGroupHeartbeat, lane);
             return self.ask_coordinator(now, ask, Sent::Leave, write);
@@ -110,9 +113,9 @@ impl GroupConsumer {
         if self.leaving.take().is_none() {
             return;
         }
-        self.release = None;
-        let partitions: Vec<Place> = self.owned.keys().cloned().collect();
-        self.drop_places(&partitions);
+        self.partitions.release = None;
+        let partitions: Vec<Place> = self.partitions.owned.keys().cloned().collect();
+        self.partitions.drop_places(&partitions);
         if !partitions.is_empty() {
             self.events.add(GroupEvent::Revoked { partitions });
         }
@@ -123,12 +126,16 @@ impl GroupConsumer {
 
     /// Every moment there may be something to do.
     pub(super) fn wakeups(&self) -> impl Iterator<Item = Time> + '_ {
-        let failed = self.owned.values().filter_map(|owned| match &owned.phase {
-            Phase::Failed { again, .. } => *again,
-            _ => None,
-        });
+        let failed = self
+            .partitions
+            .owned
+            .values()
+            .filter_map(|owned| match &owned.phase {
+                Phase::Failed { again, .. } => *again,
+                _ => None,
+            });
         let patience_ms = i64::from(self.config.max_poll_interval_ms);
-        let release = self.release.as_ref();
+        let release = self.partitions.release.as_ref();
         [
             self.coordinator.not_before,
             self.member.not_before,
@@ -139,7 +146,7 @@ impl GroupConsumer {
         .into_iter()
         .chain(self.classic_wakeups())
         .chain([self.modern_wakeup()])
-        .chain(self.commit_wakeups())
+        .chain(self.commits.commit_wakeups())
         .flatten()
         .chain(failed)
     }

@@ -29,14 +29,14 @@ use klar_inspect::Isolation;
 
 pub use self::assignors::Assignor;
 use self::classic::Classic;
-use self::commits::{Commits, Staged};
+use self::commits::Commits;
 pub use self::config::{CommitPolicy, GroupConfig, GroupProtocol, OffsetReset, Subscription};
 use self::coordinator::{Coordinator, Sent};
 use self::events::Events;
 pub use self::events::{GroupEvent, PartitionOffset};
 use self::kip848::Modern;
 use self::leaving::Leaving;
-use self::owned::{Owned, Release};
+use self::owned::{Owned, OwnedPartitions};
 use self::topics::Subscribed;
 pub use self::view::{MemberState, OwnedView};
 use super::consumer::{Fetched, Place, Start};
@@ -50,21 +50,13 @@ pub const MAX_OWNED: usize = 10_000;
 /// A member of a consumer group as a state machine.
 pub struct GroupConsumer {
     config: GroupConfig,
-    reader: Consumer,
+    partitions: OwnedPartitions,
     coordinator: Coordinator,
     member: Member,
     classic: Classic,
     modern: Modern,
     subscribed: Subscribed,
-    owned: BTreeMap<Place, Owned>,
-    release: Option<Release>,
     commits: Commits,
-    /// Records that wait for their offsets to be committed (`CommitPolicy::BeforeProcessing`).
-    staged: Option<Staged>,
-    /// Whom [`poll`](Self::poll) serves first.
-    turn: Option<Place>,
-    /// Since when the caller has had something to do: records to take, or to process.
-    busy_since: Option<Time>,
     leaving: Option<Leaving>,
     sent: BTreeMap<Ticket, Sent>,
     events: Events,
@@ -89,6 +81,21 @@ struct Member {
 /// The generation of a member that is in none.
 const NO_GENERATION: i32 = -1;
 
+impl Member {
+    /// Whether the member may commit: it is, or was until the rebalance under way, in a generation.
+    fn is_in_group(&self) -> bool {
+        let out = matches!(
+            self.state,
+            MemberState::Away | MemberState::Closed | MemberState::Failed
+        );
+        !out && self.generation >= 0
+    }
+
+    fn session_end(&self, config: &GroupConfig) -> Time {
+        self.last_heard.plus_ms(config.session_timeout_ms.into())
+    }
+}
+
 impl GroupConsumer {
     /// A member that joins as soon as it is driven.
     ///
@@ -110,7 +117,7 @@ impl GroupConsumer {
             links.want_all_topics();
         }
         Ok(GroupConsumer {
-            reader,
+            partitions: OwnedPartitions::new(reader, &config),
             coordinator: Coordinator::default(),
             member: Member {
                 state: MemberState::Unjoined,
@@ -125,12 +132,7 @@ impl GroupConsumer {
             classic: Classic::default(),
             modern: Modern::default(),
             subscribed,
-            owned: BTreeMap::new(),
-            release: None,
             commits: Commits::default(),
-            staged: None,
-            turn: None,
-            busy_since: None,
             leaving: None,
             sent: BTreeMap::new(),
             events: Events::default(),
@@ -142,7 +144,7 @@ impl GroupConsumer {
     /// Reads with this `isolation.level`. Call it before the member is driven.
     #[must_use]
     pub fn with_isolation(mut self, isolation: Isolation) -> GroupConsumer {
-        self.reader = self.reader.with_isolation(isolation);
+        self.partitions.reader = self.partitions.reader.with_isolation(isolation);
         self
     }
 
@@ -156,23 +158,27 @@ impl GroupConsumer {
             return Vec::new();
         }
         let taken = if self.config.commit == CommitPolicy::BeforeProcessing {
-            self.take_staged()
+            self.partitions.take_staged()
         } else {
-            self.take_records()
+            self.partitions.take_records()
         };
-        self.busy_since = self.is_busy().then_some(now);
+        self.partitions.busy_since = self.partitions.is_busy().then_some(now);
         taken
     }
 
     /// Says that the records of a partition before `next` are processed. False if the partition is not the
     /// member's (any more): then whoever has it now may process them again.
     pub fn processed(&mut self, topic: &str, partition: PartitionIndex, next: Offset) -> bool {
-        let Some(owned) = self.owned.get_mut(&(topic.to_owned(), partition)) else {
+        let Some(owned) = self
+            .partitions
+            .owned
+            .get_mut(&(topic.to_owned(), partition))
+        else {
             return false;
         };
         owned.process_to(next);
-        if !self.is_busy() {
-            self.busy_since = None;
+        if !self.partitions.is_busy() {
+            self.partitions.busy_since = None;
         }
         true
     }
@@ -185,41 +191,22 @@ impl GroupConsumer {
     /// Goes on elsewhere in a partition. False if the partition is not the member's.
     pub fn seek(&mut self, now: Time, topic: &str, partition: PartitionIndex, to: Start) -> bool {
         let place = (topic.to_owned(), partition);
-        let known = self.owned.contains_key(&place);
+        let known = self.partitions.owned.contains_key(&place);
         if known {
-            self.unstage(&place);
-            self.read_from(now, &place, to);
+            self.partitions.unstage(&place);
+            self.partitions.read_from(now, &place, to);
         }
         known
     }
 
     /// Stops giving out a partition's records for a while. False if the partition is not the member's.
     pub fn pause(&mut self, topic: &str, partition: PartitionIndex) -> bool {
-        self.set_paused(topic, partition, true)
+        self.partitions.set_paused(topic, partition, true)
     }
 
     /// Ends [`pause`](Self::pause).
     pub fn resume(&mut self, topic: &str, partition: PartitionIndex) -> bool {
-        self.set_paused(topic, partition, false)
-    }
-
-    fn set_paused(&mut self, topic: &str, partition: PartitionIndex, paused: bool) -> bool {
-        let place = (topic.to_owned(), partition);
-        let Some(owned) = self.owned.get_mut(&place) else {
-            return false;
-        };
-        owned.paused = paused;
-        self.hold_or_read(&place);
-        if !self.is_busy() {
-            self.busy_since = None;
-        }
-        true
-    }
-
-    /// Leaves the group, committing first what is processed unless the policy is never to. A static member is not
-    /// taken out of a classic group (KIP-345). Ends in [`MemberState::Closed`].
-    pub fn close(&mut self, now: Time) {
-        self.begin_leaving(now);
+        self.partitions.set_paused(topic, partition, false)
     }
 
     /// The next thing to report.
@@ -229,11 +216,11 @@ impl GroupConsumer {
 
     /// What is known of the cluster.
     pub fn cluster(&self) -> &ClusterView {
-        self.reader.cluster()
+        self.partitions.reader.cluster()
     }
 
     fn links_mut(&mut self) -> &mut Links {
-        OverLinks::links(&mut self.reader)
+        OverLinks::links(&mut self.partitions.reader)
     }
 
     /// Whether records may be given out at all.
@@ -244,7 +231,7 @@ impl GroupConsumer {
 
     /// The end of a member whose coordinator will not have it.
     fn fail(&mut self, error: CallError) {
-        self.lose_all();
+        self.partitions.lose_all(&mut self.events);
         self.forget_membership();
         self.member.state = MemberState::Failed;
         self.events.add(GroupEvent::Failed { error });
@@ -259,20 +246,20 @@ impl OverLinks for GroupConsumer {
     fn take_answer(&mut self, now: Time, answer: Answer) {
         match self.sent.remove(&answer.ticket) {
             Some(sent) => self.on_answer(now, answer, sent),
-            None => OverLinks::take_answer(&mut self.reader, now, answer),
+            None => OverLinks::take_answer(&mut self.partitions.reader, now, answer),
         }
     }
 
     fn on_lost(&mut self, now: Time, ticket: Ticket, why: &str) {
         match self.sent.remove(&ticket) {
             Some(sent) => self.on_loss(now, sent, why),
-            None => OverLinks::on_lost(&mut self.reader, now, ticket, why),
+            None => OverLinks::on_lost(&mut self.partitions.reader, now, ticket, why),
         }
     }
 
     fn step(&mut self, now: Time) {
         self.last_step = now;
-        self.take_fetched(now);
+        self.partitions.take_fetched(now, &mut self.events);
         self.mind_poll_interval(now);
         self.find_coordinator(now);
         self.match_pattern(now);
@@ -283,7 +270,7 @@ impl OverLinks for GroupConsumer {
         self.fetch_offsets(now);
         self.send_commit(now);
         self.step_leaving(now);
-        OverLinks::step(&mut self.reader, now);
+        OverLinks::step(&mut self.partitions.reader, now);
     }
 
     fn next_step(&self) -> Option<Time> {
@@ -293,7 +280,7 @@ impl OverLinks for GroupConsumer {
         // What was due at the last step was done then, or waits for something else in this list.
         self.wakeups()
             .filter(|at| *at > self.last_step)
-            .chain(OverLinks::next_step(&self.reader))
+            .chain(OverLinks::next_step(&self.partitions.reader))
             .min()
     }
 }

@@ -12,10 +12,10 @@ use klar_wire::{ApiKey, ErrorCode, Writer};
 use super::coordinator::{Ask, Sent, pause_ms};
 use super::owned::Phase;
 use super::subscription::by_topic;
-use super::{GroupConsumer, MemberState, OffsetReset};
-use crate::CallError;
+use super::{GroupConsumer, OffsetReset};
 use crate::consumer::{Place, Start};
 use crate::links::Answer;
+use crate::{CallError, ClusterView};
 
 /// First version that asks for several groups.
 const FIRST_OF_GROUPS: i16 = 8;
@@ -35,6 +35,7 @@ impl GroupConsumer {
             return;
         }
         let places: Vec<(Place, u64)> = self
+            .partitions
             .owned
             .iter()
             .filter(|(_, owned)| owned.phase == Phase::Unknown)
@@ -60,7 +61,7 @@ impl GroupConsumer {
         let sent = Sent::OffsetFetch(places.clone());
         if self.ask_coordinator(now, ask, sent, write) {
             for (place, _) in places {
-                if let Some(owned) = self.owned.get_mut(&place) {
+                if let Some(owned) = self.partitions.owned.get_mut(&place) {
                     owned.phase = Phase::Asked;
                 }
             }
@@ -69,7 +70,12 @@ impl GroupConsumer {
 
     pub(super) fn ask_offsets_again(&mut self, now: Time, places: &[(Place, u64)]) {
         for (place, stamp) in places {
-            if let Some(owned) = self.owned.get_mut(place).filter(|o| o.stamp == *stamp) {
+            if let Some(owned) = self
+                .partitions
+                .owned
+                .get_mut(place)
+                .filter(|o| o.stamp == *stamp)
+            {
                 owned.phase = Phase::Unknown;
             }
         }
@@ -83,12 +89,21 @@ impl GroupConsumer {
             self.ask_offsets_again(now, &places);
             return;
         };
-        match self.found(answer.version, response) {
+        match found(
+            self.cluster(),
+            &self.config.group_id,
+            answer.version,
+            response,
+        ) {
             Ok(mut found) => {
                 self.commits.fetch_failures = 0;
                 let mut again = Vec::new();
                 for (place, stamp) in places {
-                    let current = self.owned.get(&place).is_some_and(|o| o.stamp == stamp);
+                    let current = self
+                        .partitions
+                        .owned
+                        .get(&place)
+                        .is_some_and(|o| o.stamp == stamp);
                     match found.remove(&place).filter(|_| current) {
                         Some((error, offset)) => {
                             if !self.on_offset(now, &place, error, offset) {
@@ -115,54 +130,23 @@ impl GroupConsumer {
         }
     }
 
-    fn found(&self, version: i16, response: OffsetFetchResponse) -> Found {
-        let mut found = BTreeMap::new();
-        let mut error = response.error_code;
-        let groups = response.groups;
-        let ours = groups
-            .into_iter()
-            .find(|g| g.group_id == self.config.group_id);
-        for topic in response.topics {
-            for p in topic.partitions {
-                let place = (topic.name.clone(), PartitionIndex(p.partition_index));
-                found.insert(place, (p.error_code, p.committed_offset));
-            }
-        }
-        if let Some(group) = ours {
-            error = group.error_code;
-            for topic in group.topics {
-                let name = if version >= FIRST_WITH_IDS {
-                    let name = self.cluster().topic_name(topic.topic_id);
-                    name.map(str::to_owned).unwrap_or_default()
-                } else {
-                    topic.name
-                };
-                let one = |p: OffsetFetchResponsePartitions| {
-                    let place = (name.clone(), PartitionIndex(p.partition_index));
-                    (place, (p.error_code, p.committed_offset))
-                };
-                found.extend(topic.partitions.into_iter().map(one));
-            }
-        }
-        if error == ErrorCode::None.code() {
-            Ok(found)
-        } else {
-            Err(error)
-        }
-    }
-
     /// False if the partition must be asked for again.
     fn on_offset(&mut self, now: Time, place: &Place, code: i16, offset: i64) -> bool {
         match ErrorCode::from_code(code) {
             Some(ErrorCode::None) => {}
             Some(error) if error.retriable() => return false,
             _ => {
-                self.fail_partition(place, CallError::broker(code, None), None);
+                self.partitions.fail_partition(
+                    place,
+                    CallError::broker(code, None),
+                    None,
+                    &mut self.events,
+                );
                 return true;
             }
         }
         let start = if offset >= 0 {
-            if let Some(owned) = self.owned.get_mut(place) {
+            if let Some(owned) = self.partitions.owned.get_mut(place) {
                 owned.committed = Some(Offset(offset));
             }
             Start::Offset(Offset(offset))
@@ -171,22 +155,57 @@ impl GroupConsumer {
                 OffsetReset::Earliest => Start::Earliest,
                 OffsetReset::Latest => Start::Latest,
                 OffsetReset::None => {
-                    self.fail_partition(place, CallError::NoOffset, None);
+                    self.partitions.fail_partition(
+                        place,
+                        CallError::NoOffset,
+                        None,
+                        &mut self.events,
+                    );
                     return true;
                 }
             }
         };
-        self.read_from(now, place, start);
+        self.partitions.read_from(now, place, start);
         true
     }
+}
 
-    /// Whether the member may commit: it is, or was until the rebalance under way, in a generation.
-    pub(super) fn is_in_group(&self) -> bool {
-        let out = matches!(
-            self.member.state,
-            MemberState::Away | MemberState::Closed | MemberState::Failed
-        );
-        !out && self.member.generation >= 0
+fn found(
+    cluster: &ClusterView,
+    group_id: &str,
+    version: i16,
+    response: OffsetFetchResponse,
+) -> Found {
+    let mut found = BTreeMap::new();
+    let mut error = response.error_code;
+    let groups = response.groups;
+    let ours = groups.into_iter().find(|g| g.group_id == group_id);
+    for topic in response.topics {
+        for p in topic.partitions {
+            let place = (topic.name.clone(), PartitionIndex(p.partition_index));
+            found.insert(place, (p.error_code, p.committed_offset));
+        }
+    }
+    if let Some(group) = ours {
+        error = group.error_code;
+        for topic in group.topics {
+            let name = if version >= FIRST_WITH_IDS {
+                let name = cluster.topic_name(topic.topic_id);
+                name.map(str::to_owned).unwrap_or_default()
+            } else {
+                topic.name
+            };
+            let one = |p: OffsetFetchResponsePartitions| {
+                let place = (name.clone(), PartitionIndex(p.partition_index));
+                (place, (p.error_code, p.committed_offset))
+            };
+            found.extend(topic.partitions.into_iter().map(one));
+        }
+    }
+    if error == ErrorCode::None.code() {
+        Ok(found)
+    } else {
+        Err(error)
     }
 }
 

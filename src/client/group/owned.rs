@@ -3,19 +3,35 @@
 //! At most one piece of each partition's records is kept here, and none is fetched meanwhile, so a slow caller costs
 //! bounded memory.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use klar_base::ids::{Offset, Time};
+use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_wire::ErrorCode;
 
-use super::events::GroupEvent;
-use super::{CommitPolicy, GroupConsumer, MAX_OWNED, MemberState};
+use super::commits::Staged;
+use super::events::{Events, GroupEvent};
+use super::{CommitPolicy, GroupConfig, GroupConsumer, MAX_OWNED, MemberState};
 use crate::consumer::{Fetched, Place, Start};
 use crate::links::Ticket;
-use crate::{CallError, ConsumerEvent};
+use crate::{CallError, Consumer, ConsumerEvent};
 
 /// A partition that could not be read is tried again after this pause, milliseconds.
 const READ_AGAIN_MS: i64 = 1_000;
+
+/// The member's partitions and how far each is read, processed and committed. It knows nothing of the group protocol.
+pub(super) struct OwnedPartitions {
+    pub reader: Consumer,
+    pub policy: CommitPolicy,
+    max_poll_records: usize,
+    pub owned: BTreeMap<Place, Owned>,
+    pub release: Option<Release>,
+    /// Records that wait for their offsets to be committed (`CommitPolicy::BeforeProcessing`).
+    pub staged: Option<Staged>,
+    /// Whom [`poll`](GroupConsumer::poll) serves first.
+    turn: Option<Place>,
+    /// Since when the caller has had something to do: records to take, or to process.
+    pub busy_since: Option<Time>,
+}
 
 /// One partition of the member.
 pub(super) struct Owned {
@@ -101,31 +117,18 @@ impl Owned {
     }
 }
 
-impl GroupConsumer {
-    /// Begins to read these partitions, which the member does not have yet.
-    pub(super) fn take_over(&mut self, now: Time, places: Vec<Place>) {
-        if self.owned.len() + places.len() > MAX_OWNED {
-            let why = format!("an assignment of more than {MAX_OWNED} partitions");
-            self.fail(CallError::Malformed(why));
-            return;
+impl OwnedPartitions {
+    pub(super) fn new(reader: Consumer, config: &GroupConfig) -> OwnedPartitions {
+        OwnedPartitions {
+            reader,
+            policy: config.commit,
+            max_poll_records: config.max_poll_records,
+            owned: BTreeMap::new(),
+            release: None,
+            staged: None,
+            turn: None,
+            busy_since: None,
         }
-        for place in &places {
-            self.links_mut().want_topic(now, &place.0);
-            let Ticket(stamp) = self.reader.ticket();
-            let owned = Owned {
-                phase: Phase::Unknown,
-                stamp,
-                paused: false,
-                buffered: None,
-                position: None,
-                processed: None,
-                moved: None,
-                committed: None,
-                refused: None,
-            };
-            self.owned.insert(place.clone(), owned);
-        }
-        self.events.add(GroupEvent::Assigned { partitions: places });
     }
 
     /// Reads a partition from there on.
@@ -145,8 +148,26 @@ impl GroupConsumer {
         self.hold_or_read(place);
     }
 
+    pub(super) fn set_paused(
+        &mut self,
+        topic: &str,
+        partition: PartitionIndex,
+        paused: bool,
+    ) -> bool {
+        let place = (topic.to_owned(), partition);
+        let Some(owned) = self.owned.get_mut(&place) else {
+            return false;
+        };
+        owned.paused = paused;
+        self.hold_or_read(&place);
+        if !self.is_busy() {
+            self.busy_since = None;
+        }
+        true
+    }
+
     /// Has the partition fetched only while its records are wanted.
-    pub(super) fn hold_or_read(&mut self, place: &Place) {
+    fn hold_or_read(&mut self, place: &Place) {
         let releasing = self.is_releasing(place);
         if let Some(owned) = self.owned.get(place) {
             let held = owned.paused || owned.buffered.is_some() || releasing;
@@ -155,9 +176,9 @@ impl GroupConsumer {
     }
 
     /// Takes in what the reader has.
-    pub(super) fn take_fetched(&mut self, now: Time) {
+    pub(super) fn take_fetched(&mut self, now: Time, events: &mut Events) {
         while let Some(event) = self.reader.poll_event() {
-            self.on_reader_event(now, event);
+            self.on_reader_event(now, event, events);
         }
         for (place, owned) in &mut self.owned {
             // The reader has found where to start.
@@ -173,7 +194,7 @@ impl GroupConsumer {
         }
     }
 
-    fn on_reader_event(&mut self, now: Time, event: ConsumerEvent) {
+    fn on_reader_event(&mut self, now: Time, event: ConsumerEvent, events: &mut Events) {
         match event {
             ConsumerEvent::Records(fetched) => {
                 let place = (fetched.topic.clone(), fetched.partition);
@@ -194,7 +215,7 @@ impl GroupConsumer {
             } => {
                 if let Some(owned) = self.owned.get_mut(&(topic.clone(), partition)) {
                     owned.move_to(to);
-                    self.events.add(GroupEvent::Moved {
+                    events.add(GroupEvent::Moved {
                         topic,
                         partition,
                         from,
@@ -206,13 +227,13 @@ impl GroupConsumer {
                 topic,
                 partition,
                 error,
-            } => self.on_read_failure(now, (topic, partition), error),
+            } => self.on_read_failure(now, (topic, partition), error, events),
             // Nothing is asked of the reader but to read.
             ConsumerEvent::Offset { .. } => {}
         }
     }
 
-    fn on_read_failure(&mut self, now: Time, place: Place, error: CallError) {
+    fn on_read_failure(&mut self, now: Time, place: Place, error: CallError, events: &mut Events) {
         // Also of a damaged record: another replica may lead soon, or this one is fetched again.
         let helps = match &error {
             CallError::TimedOut { .. } => true,
@@ -222,10 +243,16 @@ impl GroupConsumer {
             _ => false,
         };
         let again = helps.then_some(now.plus_ms(READ_AGAIN_MS));
-        self.fail_partition(&place, error, again);
+        self.fail_partition(&place, error, again, events);
     }
 
-    pub(super) fn fail_partition(&mut self, place: &Place, error: CallError, again: Option<Time>) {
+    pub(super) fn fail_partition(
+        &mut self,
+        place: &Place,
+        error: CallError,
+        again: Option<Time>,
+        events: &mut Events,
+    ) {
         let Some(owned) = self.owned.get_mut(place) else {
             return;
         };
@@ -233,7 +260,7 @@ impl GroupConsumer {
             error: error.clone(),
             again,
         };
-        self.events.add(GroupEvent::PartitionFailed {
+        events.add(GroupEvent::PartitionFailed {
             topic: place.0.clone(),
             partition: place.1,
             error,
@@ -241,7 +268,7 @@ impl GroupConsumer {
     }
 
     fn read_failed_again(&mut self, now: Time) {
-        let due = |owned: &super::Owned| matches!(&owned.phase, Phase::Failed { again: Some(at), .. } if *at <= now);
+        let due = |owned: &Owned| matches!(&owned.phase, Phase::Failed { again: Some(at), .. } if *at <= now);
         let due: Vec<Place> = self
             .owned
             .iter()
@@ -268,7 +295,7 @@ impl GroupConsumer {
 
     /// Gives out records, each partition in turn.
     pub(super) fn take_records(&mut self) -> Vec<Fetched> {
-        let mut left = self.config.max_poll_records;
+        let mut left = self.max_poll_records;
         let mut taken = Vec::new();
         let (mut after, before): (Vec<Place>, Vec<Place>) = self
             .owned
@@ -314,29 +341,6 @@ impl GroupConsumer {
         self.staged.is_some() || self.owned.iter().any(has_work)
     }
 
-    /// A caller that was busy too long is out of the group, so that others read its partitions (KIP-62).
-    pub(super) fn mind_poll_interval(&mut self, now: Time) {
-        if self.poll_deadline().is_none_or(|until| until > now) {
-            return;
-        }
-        let interval_ms = self.config.max_poll_interval_ms;
-        let why = format!("no poll within max.poll.interval.ms ({interval_ms} ms)");
-        self.send_leave(now, &why);
-        if self.member.state == MemberState::Failed {
-            return;
-        }
-        self.lose_all();
-        self.forget_membership();
-        self.busy_since = None;
-        self.member.state = MemberState::Away;
-        self.events.add(GroupEvent::Left { why });
-    }
-
-    pub(super) fn poll_deadline(&self) -> Option<Time> {
-        let since = self.busy_since.filter(|_| self.leaving.is_none())?;
-        Some(since.plus_ms(self.config.max_poll_interval_ms.into()))
-    }
-
     pub(super) fn is_releasing(&self, place: &Place) -> bool {
         self.release
             .as_ref()
@@ -365,36 +369,6 @@ impl GroupConsumer {
         }
     }
 
-    /// Gives up what can be given up; whether nothing is left to.
-    pub(super) fn is_released(&mut self, now: Time) -> bool {
-        let Some(release) = &self.release else {
-            return true;
-        };
-        let over = now
-            >= release
-                .since
-                .plus_ms(self.config.max_poll_interval_ms.into());
-        if !over && !release.places.iter().all(|place| self.is_settled(place)) {
-            return false;
-        }
-        let places = std::mem::take(&mut self.release).map(|release| release.places);
-        let partitions: Vec<Place> = places.unwrap_or_default().into_iter().collect();
-        self.drop_places(&partitions);
-        self.events.add(GroupEvent::Revoked { partitions });
-        true
-    }
-
-    /// Whether everything given out of a partition is processed and, unless the caller does that, committed.
-    fn is_settled(&self, place: &Place) -> bool {
-        let Some(owned) = self.owned.get(place) else {
-            return true;
-        };
-        let staged = self.has_staged(place);
-        let commits = self.config.commit != CommitPolicy::Never;
-        let open = commits && (self.commits.in_flight || self.is_uncommitted(place, owned));
-        !owned.is_processing() && !staged && !open
-    }
-
     pub(super) fn drop_places(&mut self, places: &[Place]) {
         for place in places {
             self.unstage(place);
@@ -407,13 +381,98 @@ impl GroupConsumer {
     }
 
     /// All partitions are somebody else's, or may be.
-    pub(super) fn lose_all(&mut self) {
+    pub(super) fn lose_all(&mut self, events: &mut Events) {
         self.release = None;
         let partitions: Vec<Place> = self.owned.keys().cloned().collect();
         if partitions.is_empty() {
             return;
         }
         self.drop_places(&partitions);
-        self.events.add(GroupEvent::Lost { partitions });
+        events.add(GroupEvent::Lost { partitions });
+    }
+}
+
+impl GroupConsumer {
+    /// Begins to read these partitions, which the member does not have yet.
+    pub(super) fn take_over(&mut self, now: Time, places: Vec<Place>) {
+        if self.partitions.owned.len() + places.len() > MAX_OWNED {
+            let why = format!("an assignment of more than {MAX_OWNED} partitions");
+            self.fail(CallError::Malformed(why));
+            return;
+        }
+        for place in &places {
+            self.links_mut().want_topic(now, &place.0);
+            let Ticket(stamp) = self.partitions.reader.ticket();
+            let owned = Owned {
+                phase: Phase::Unknown,
+                stamp,
+                paused: false,
+                buffered: None,
+                position: None,
+                processed: None,
+                moved: None,
+                committed: None,
+                refused: None,
+            };
+            self.partitions.owned.insert(place.clone(), owned);
+        }
+        self.events.add(GroupEvent::Assigned { partitions: places });
+    }
+
+    /// A caller that was busy too long is out of the group, so that others read its partitions (KIP-62).
+    pub(super) fn mind_poll_interval(&mut self, now: Time) {
+        if self.poll_deadline().is_none_or(|until| until > now) {
+            return;
+        }
+        let interval_ms = self.config.max_poll_interval_ms;
+        let why = format!("no poll within max.poll.interval.ms ({interval_ms} ms)");
+        self.send_leave(now, &why);
+        if self.member.state == MemberState::Failed {
+            return;
+        }
+        self.partitions.lose_all(&mut self.events);
+        self.forget_membership();
+        self.partitions.busy_since = None;
+        self.member.state = MemberState::Away;
+        self.events.add(GroupEvent::Left { why });
+    }
+
+    pub(super) fn poll_deadline(&self) -> Option<Time> {
+        let since = self
+            .partitions
+            .busy_since
+            .filter(|_| self.leaving.is_none())?;
+        Some(since.plus_ms(self.config.max_poll_interval_ms.into()))
+    }
+
+    /// Gives up what can be given up; whether nothing is left to.
+    pub(super) fn is_released(&mut self, now: Time) -> bool {
+        let Some(release) = &self.partitions.release else {
+            return true;
+        };
+        let over = now
+            >= release
+                .since
+                .plus_ms(self.config.max_poll_interval_ms.into());
+        if !over && !release.places.iter().all(|place| self.is_settled(place)) {
+            return false;
+        }
+        let places = std::mem::take(&mut self.partitions.release).map(|release| release.places);
+        let partitions: Vec<Place> = places.unwrap_or_default().into_iter().collect();
+        self.partitions.drop_places(&partitions);
+        self.events.add(GroupEvent::Revoked { partitions });
+        true
+    }
+
+    /// Whether everything given out of a partition is processed and, unless the caller does that, committed.
+    fn is_settled(&self, place: &Place) -> bool {
+        let Some(owned) = self.partitions.owned.get(place) else {
+            return true;
+        };
+        let staged = self.has_staged(place);
+        let commits = self.config.commit != CommitPolicy::Never;
+        let open =
+            commits && (self.commits.in_flight || self.partitions.is_uncommitted(place, owned));
+        !owned.is_processing() && !staged && !open
     }
 }

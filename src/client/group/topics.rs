@@ -55,7 +55,7 @@ impl GroupConsumer {
         if self.subscribed.seen == answers {
             return;
         }
-        let known = self.reader.cluster().topics.iter();
+        let known = self.partitions.reader.cluster().topics.iter();
         let matching = known
             .filter(|(name, topic)| topic.error == 0 && !topic.internal && pattern.is_match(name));
         let topics: Vec<String> = matching.map(|(name, _)| name.clone()).collect();

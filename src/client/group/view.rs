@@ -51,7 +51,7 @@ impl GroupConsumer {
         match self.member.state {
             MemberState::Closed | MemberState::Failed => self.member.state,
             _ if self.leaving.is_some() => MemberState::Leaving,
-            MemberState::Stable if self.release.is_some() => MemberState::Revoking,
+            MemberState::Stable if self.partitions.release.is_some() => MemberState::Revoking,
             state => state,
         }
     }
@@ -96,13 +96,14 @@ impl GroupConsumer {
 
     /// Whether everything that can be committed is, and no commit is under way.
     pub fn is_committed(&self) -> bool {
-        !self.commits.in_flight && self.uncommitted().next().is_none()
+        !self.commits.in_flight && self.partitions.uncommitted().next().is_none()
     }
 
     /// Whether records of a partition wait for their commit and are given out then, wherever reading has moved.
     #[doc(hidden)]
     pub fn has_staged(&self, place: &super::Place) -> bool {
-        self.staged
+        self.partitions
+            .staged
             .as_ref()
             .is_some_and(|staged| staged.holds(place))
     }
@@ -115,14 +116,14 @@ impl GroupConsumer {
             position: owned.position,
             processed: owned.processed,
             committed: owned.committed,
-            fetched: self.reader.progress(&place.0, place.1),
+            fetched: self.partitions.reader.progress(&place.0, place.1),
             paused: owned.paused,
-            revoking: self.is_releasing(place),
+            revoking: self.partitions.is_releasing(place),
             error: match &owned.phase {
                 Phase::Failed { error, .. } => Some(error.clone()),
                 _ => None,
             },
         };
-        self.owned.iter().map(view).collect()
+        self.partitions.owned.iter().map(view).collect()
     }
 }
